@@ -1,5 +1,7 @@
 package call
 
+// This file makes and records the calls that lead to a grant: an acquire and a downgrade.
+
 import (
 	"cmp"
 	"context"
@@ -12,25 +14,40 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// acquireCall is an acquire in progress.
+// An acquireCall is an acquire in progress.
 type acquireCall struct {
-	t        *Thread
-	options  subjects.Options
-	event    history.Event // client, process, lock and mode
-	locker   subjects.Locker
-	closes   int    // Client.closes at the invoke
-	oldToken uint64 // of the grant being downgraded, or 0
-	ctx      context.Context
+	t       *Thread
+	options subjects.Options
+	// event is the template for the call's events. It has the client, the process number, the lock
+	// and the mode.
+	event history.Event
+	// locker is the locker that the client had when the call began.
+	locker subjects.Locker
+	// closes is the value of Client.closes when the call began. If the two differ later, the locker
+	// was closed during the call.
+	closes int
+	// oldToken is, in a downgrade, the fencing token of the exclusive grant. Otherwise it is 0.
+	oldToken uint64
+	// ctx is the context that is passed to the lock.
+	ctx context.Context
+	// requests counts the requests that the call sends to the store.
 	requests *requestCounter
-	asked    time.Duration // in true time
-	deadline time.Duration // the clock reading at which the wait limit, if any, is reached
-	cleanup  func()        // cancels the call's timer and waits for it
+	// asked is the true time at which the call began.
+	asked time.Duration
+	// deadline is the time on the client's clock at which the wait limit is reached. It has no
+	// meaning if the call has no wait limit.
+	deadline time.Duration
+	// cleanup cancels ctx, and waits for the goroutine of the call's timer, if there is one.
+	cleanup func()
 
-	// Guarded by c.mu:
-	gaveUp, ended bool
+	// gaveUp is set once the history shows that the caller gave up. It is guarded by Client.mu.
+	gaveUp bool
+	// ended is set once the lock has answered the acquire. It is guarded by Client.mu.
+	ended bool
 }
 
-// acquire performs a step of OpAcquire.
+// acquire performs a step with OpAcquire. If the step has a Body, the lock has been released again
+// when acquire returns, so no grant is returned.
 func (t *Thread) acquire(ctx context.Context, s Step) (g *Grant, err error) {
 	a := t.beginAcquire(ctx, s)
 	if a == nil {
@@ -45,7 +62,8 @@ func (t *Thread) acquire(ctx context.Context, s Step) (g *Grant, err error) {
 	return g, err
 }
 
-// callDo runs body under the lock's Do method.
+// callDo runs body under the locker's Do method, which acquires the lock before body and releases
+// it afterwards. The history shows an ordinary acquire and an ordinary release.
 func (a *acquireCall) callDo(body func(*Grant)) error {
 	var g *Grant
 	released := false
@@ -60,27 +78,37 @@ func (a *acquireCall) callDo(body func(*Grant)) error {
 		a.failed(err)
 	case released && err == nil:
 		g.recordRelease(history.OK, "", 0)
-	case released: // Do may report an expiry by the clock although it released the lock
+	case released:
+		// The outcome is recorded as unknown, because the error does not prove that the release
+		// failed. Do may report that the lease expired while body ran, and yet have released the
+		// lock.
 		g.recordRelease(history.Info, err.Error(), 0)
 		a.t.nextProcess()
 	}
 	return err
 }
 
-// downgrade performs a step of OpDowngrade. The history shows that as a release and a concurrent shared acquire that
-// does not wait.
+// downgrade performs a step with OpDowngrade, which turns an exclusive grant into a shared grant.
+// The history shows a downgrade as two concurrent calls: a release of the exclusive grant, and a
+// shared acquire that does not wait.
 func (t *Thread) downgrade(ctx context.Context, s Step) (*Grant, error) {
 	g := s.Grant
 	lease, ok := g.lease.(subjects.Downgrader)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	_ = g.Refresh(ctx) // a process that is paused downgrades nothing
+	// Refresh blocks while a program is paused. Without it, the history would end the exclusive
+	// hold at a time when the program cannot yet have begun the downgrade.
+	_ = g.Refresh(ctx)
 	if !g.beginRelease(g.event.Process) {
 		return nil, ErrReleasedByClose
 	}
+	// The release is still open under the old process number, so the acquire needs a new number.
 	t.nextProcess()
-	a := t.beginAcquire(ctx, Step{Lock: g.event.Lock, Options: subjects.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal}})
+	a := t.beginAcquire(ctx, Step{
+		Lock:    g.event.Lock,
+		Options: subjects.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal},
+	})
 	if a == nil {
 		g.recordRelease(history.Info, ByClose, 0)
 		return nil, lock.ErrClosed
@@ -96,10 +124,13 @@ func (t *Thread) downgrade(ctx context.Context, s Step) (*Grant, error) {
 	return a.returned(shared, err)
 }
 
-// ErrReleasedByClose is the error of a downgrade that came after the client was closed.
+// ErrReleasedByClose is the error of a downgrade whose lease was already released because the
+// client's locker was closed.
 var ErrReleasedByClose = errors.New("closing the client has released the lease")
 
-// beginAcquire records the invoke of an acquire. It returns nil while the client is being closed.
+// beginAcquire records the invoke of an acquire, and prepares the call without making it. It
+// returns nil if the client has no locker because a close is in progress. Otherwise the caller must
+// call the result's cleanup function when the call has returned.
 func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
 	c := t.c
 	a := &acquireCall{t: t, options: s.Options, event: history.Event{Client: c.index, Lock: s.Lock, Op: history.OpAcquire}}
@@ -109,10 +140,14 @@ func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
 	ctx, a.requests = c.run.health.countRequests(ctx)
 	a.requests.shared = s.Shared
 	c.mu.Lock()
-	a.locker, a.closes, a.event.Process = c.locker, c.closes, t.process
+	a.locker = c.locker
+	a.closes = c.closes
+	a.event.Process = t.process
 	if a.locker != nil && !c.dead {
 		e := a.event
-		e.Phase, e.Try, e.HasLimit = history.Invoke, s.Try, s.WaitLimit > 0
+		e.Phase = history.Invoke
+		e.Try = s.Try
+		e.HasLimit = s.WaitLimit > 0
 		c.run.add(e)
 	}
 	c.mu.Unlock()
@@ -125,12 +160,21 @@ func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
 	return a
 }
 
-// allowGivingUp gives the call its context. That ends when the caller gives up, or shortly after the wait limit, which
-// not every lock supports. The context of Do is never canceled, because the lease would end with it.
+// allowGivingUp sets a.ctx and a.cleanup, and arranges for the ways in which the caller can give up
+// on the acquire. In each case the history gets an OpGiveUp event.
+//
+//   - The function that is passed to s.Began cancels a.ctx at once.
+//   - After s.GiveUpAfter, a timer cancels a.ctx.
+//   - After s.WaitLimit, the lock should return by itself. Not every lock supports a wait limit, so
+//     the timer cancels a.ctx one request timeout later.
+//
+// The timer never cancels the context of a call with a Body, because the lease that the Do method
+// holds would end with that context.
 func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
-	a.ctx, a.cleanup = ctx, cancel
+	a.ctx = ctx
+	a.cleanup = cancel
 	giveUp := func() { c.locked(func() { a.giveUp(c.run.now()) }) }
 	if s.Began != nil {
 		s.Began(func() {
@@ -138,10 +182,14 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 			cancel()
 		})
 	}
-	after, cancels := cmp.Or(s.WaitLimit, s.GiveUpAfter), s.Body == nil
+	after := cmp.Or(s.WaitLimit, s.GiveUpAfter)
+	cancels := s.Body == nil
 	if after == 0 {
 		return
 	}
+
+	// Start the timer. Calling fireEarly cuts its sleep short, which has the same effect as if the
+	// time had passed.
 	timer, fireEarly := context.WithCancel(ctx)
 	if s.GiveUpAtWrite {
 		a.requests.onWrite = fireEarly
@@ -149,7 +197,7 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 	joinTimer := c.rt.Go(func() {
 		defer fireEarly()
 		if c.rt.Sleep(timer, after) != nil && ctx.Err() != nil {
-			return
+			return // the call has returned or was canceled
 		}
 		giveUp()
 		if cancels && (a.options.WaitLimit == 0 || c.rt.Sleep(ctx, c.env.Settings.RequestTimeout) == nil) {
@@ -162,25 +210,33 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
 	}
 }
 
-// giveUp records that the caller gave up at a true time. c.mu must be held.
+// giveUp records that the caller gave up on the acquire at the given true time. It does nothing if
+// that is recorded already, the acquire has returned, or the client has crashed. Client.mu must be
+// held.
 func (a *acquireCall) giveUp(at time.Duration) {
 	if a.ended || a.gaveUp || a.t.c.dead {
 		return
 	}
 	a.gaveUp = true
 	e := a.event
-	e.Op, e.Phase, e.TimedOut = history.OpGiveUp, history.Info, a.options.WaitLimit > 0
+	e.Op = history.OpGiveUp
+	e.Phase = history.Info
+	e.TimedOut = a.options.WaitLimit > 0
 	a.t.c.run.addAt(at, e)
 }
 
-// recordWaitLimit records that the wait limit was reached before the acquire returned, even if the timer did not
-// run in time. A program that reports a timeout may also have reached it on a faster clock. c.mu must be held.
+// recordWaitLimit is called when an acquire with a wait limit has failed. If the limit has been
+// reached, it records that the caller gave up, because the timer of allowGivingUp may not have run
+// yet. timedOut says whether the lock's error names the wait limit as the reason. Client.mu must be
+// held.
 func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	c := a.t.c
 	now := c.run.now()
 	if at, over := c.m.ReachedAt(a.deadline, now); over {
 		a.giveUp(at)
 	}
+	// A program measures the limit on its own clock, which may run fast. So a timeout that it
+	// reports is believed if the fastest allowed clock could have reached the limit by now.
 	fastPPM := max(c.run.scenario.MaxClockDriftPPM, c.run.scenario.ClockRatePPM)
 	earliest := a.deadline - a.options.WaitLimit*time.Duration(fastPPM)/1_000_000
 	if timedOut && c.run.subject.Program != nil && c.rt.Now() >= earliest {
@@ -188,7 +244,8 @@ func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	}
 }
 
-// returned records the end of an acquire immediately, before anything can block.
+// returned records the result of the lock's acquire, and returns the grant or the error. It must be
+// called before anything that can block, so that the event has the time at which the call returned.
 func (a *acquireCall) returned(lease subjects.Lease, err error) (*Grant, error) {
 	if err != nil {
 		a.failed(err)
@@ -197,20 +254,32 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) (*Grant, error) 
 	return a.granted(lease), nil
 }
 
-// granted records a successful acquire, and starts watching the grant.
+// granted records a successful acquire, and returns the new grant. It starts to watch the lease, so
+// that an expiry or a loss is recorded too.
 func (a *acquireCall) granted(lease subjects.Lease) *Grant {
 	c := a.t.c
-	g := &Grant{c: c, lease: lease, event: a.event, requests: a.requests, times: Times{Asked: a.asked, Granted: c.run.now()}}
+	g := &Grant{
+		c:        c,
+		lease:    lease,
+		event:    a.event,
+		requests: a.requests,
+		times:    Times{Asked: a.asked, Granted: c.run.now()},
+	}
 	if timed, ok := lease.(subjects.Timed); ok {
 		g.times.Piped = !c.ownTimes(timed.AcquireTimes(), &g.times.Asked, &g.times.Granted)
 	}
-	g.event.Token, g.event.Grant = lease.Token(), c.run.newGrant()
+	g.event.Token = lease.Token()
+	g.event.Grant = c.run.newGrant()
 	e := g.eventOf(history.OpAcquire, history.OK)
-	e.Requests, e.AutoRenew, e.OldToken = a.requests.sent(), !a.options.NoRenewal, a.oldToken
+	e.Requests = a.requests.sent()
+	e.AutoRenew = !a.options.NoRenewal
+	e.OldToken = a.oldToken
 	c.mu.Lock()
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.add(e)
+		// The grant counts as the first poll, unless the lease is remote. A program's first report
+		// is older than this event, and a poll ignores a state that is older than lastPoll.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -218,7 +287,9 @@ func (a *acquireCall) granted(lease subjects.Lease) *Grant {
 	}
 	closed := c.closes != a.closes
 	c.mu.Unlock()
-	if closed && g.beginRelease(g.event.Process) { // a close since the grant has released it
+	// If another goroutine closed the locker during the acquire, the close has released this lease.
+	// The close may not have known the grant yet, so the release is recorded here.
+	if closed && g.beginRelease(g.event.Process) {
 		g.recordRelease(history.Info, ByClose, 0)
 		return g
 	}
@@ -226,23 +297,35 @@ func (a *acquireCall) granted(lease subjects.Lease) *Grant {
 	return g
 }
 
-// failed records an acquire that returned an error.
+// failed records an acquire that returned err. The phase of the event is Fail if err proves that
+// the lock was not granted, and Info otherwise.
 func (a *acquireCall) failed(err error) {
 	c := a.t.c
 	e := a.event
-	e.Phase, e.Detail, e.Refused, e.Requests = history.Info, err.Error(), a.requests.refused.Load(), a.requests.sent()
-	if c.run.subject.Program != nil { // its requests are not visible, only its errors
+	e.Phase = history.Info
+	e.Detail = err.Error()
+	e.Refused = a.requests.refused.Load()
+	e.Requests = a.requests.sent()
+	// A program's requests do not pass through the counter, so only its error can show that the
+	// store refused one.
+	if c.run.subject.Program != nil {
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}
 	held, isHeld := errors.AsType[*lock.HeldError](err)
 	if isHeld || lock.Definite(err) {
-		e.Phase, e.Unsure = history.Fail, a.requests.inDoubt.Load()
+		e.Phase = history.Fail
+		// The lock claims a definite failure. Tell the checker if one of its writes may have been
+		// applied all the same.
+		e.Unsure = a.requests.inDoubt.Load()
 	}
 	if isHeld {
-		e.Detail, e.TTL = "", held.FreeIn
+		e.Detail = ""
+		e.TTL = held.FreeIn
 	}
+	// If the lock is only reserved, the error names a waiter and not a holder.
 	if isHeld && !held.Reserved {
-		e.Holder, e.Token = world.OwnerIndex(held.Owner), held.Token
+		e.Holder = world.OwnerIndex(held.Owner)
+		e.Token = held.Token
 	}
 	e.Held = isHeld || errors.Is(err, lock.ErrContended)
 	e.TimedOut = errors.Is(err, lock.ErrWaitLimit)

@@ -13,86 +13,135 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A Client is a process that contends for locks, from its start until it crashes or the run ends.
+// A Client is one process that contends for locks, from its start until it crashes or the run ends.
+// After a restart, the same client index belongs to a new Client.
 type Client struct {
-	run   *Run
-	m     world.Machine
+	run *Run
+	// m is the simulated or real machine on which the client runs.
+	m world.Machine
+	// index is the client's number in the history, from 0.
 	index int
-	rt    lock.Runtime
-	env   subjects.Env
+	// rt has the client's own clock, and starts its goroutines.
+	rt lock.Runtime
+	// env is the environment with which the client opens its locker.
+	env subjects.Env
 
-	mu      sync.Mutex
-	locker  subjects.Locker // nil while it is being closed
-	closes  int             // number of closes
-	dead    bool
+	// mu guards the fields below, and the changing state of the client's threads and grants.
+	mu sync.Mutex
+	// locker is the client's instance of the lock library. It is nil from the start of a close
+	// until a new locker has been opened.
+	locker subjects.Locker
+	// closes counts the closes that have begun.
+	closes int
+	// dead is set when the client crashes. Its calls are not recorded after that.
+	dead bool
+	// threads has all threads that NewThread has returned.
 	threads []*Thread
-	grants  map[subjects.Lease]*Grant
+	// grants has the grants that may still get events, by their lease; see forgetIfDone.
+	grants map[subjects.Lease]*Grant
 }
 
-// A Thread is one goroutine of a client, and one process in the history. It has at most one call in
-// progress, and gets a new process number after a call whose outcome is unknown.
+// A Thread is one goroutine of a client. It has at most one call in progress.
 type Thread struct {
-	c       *Client
-	process int // guarded by c.mu
+	c *Client
+	// process is the process number under which the thread's calls are recorded. It changes after a
+	// call whose outcome is unknown; see nextProcess. It is guarded by c.mu.
+	process int
 }
 
-// A Grant is one successful acquire.
+// A Grant is the result of one successful acquire: the lease that the lock returned, and what has
+// been recorded about that lease.
 type Grant struct {
-	c        *Client
-	lease    subjects.Lease
-	event    history.Event   // client, process, lock, token and number
-	requests *requestCounter // of the acquire and the renewals after it
+	c     *Client
+	lease subjects.Lease
+	// event is the template for the grant's events. It has the client, the process number, the
+	// lock, the mode, the fencing token and the number of the grant.
+	event history.Event
+	// requests counts the store requests of the acquire, and of the renewals that follow it.
+	requests *requestCounter
 
-	// Only the holder's thread uses these.
-	read       counters // what it has last read from the resource
-	dataWrites int64    // how often it has changed the lock's data
+	// read is what the holder last read from the protected resource. Only the holder's thread uses
+	// it.
+	read counters
+	// dataWrites counts how often the holder has set the data that is stored with the lock. Only
+	// the holder's thread uses it.
+	dataWrites int64
 
-	// The rest is guarded by c.mu.
+	// This field and those after it are guarded by c.mu.
 	hold
 	renewal renewalState
 	release releaseState
-	watch   world.Watch
-	inner   subjects.Lease // from a reentrant acquire
-	times   Times
+	// watch controls how the world polls the lease; see startWatch.
+	watch world.Watch
+	// inner is the lease that the holder got by acquiring a reentrant lock a second time, or nil.
+	inner subjects.Lease
+	times Times
 }
 
-// hold is what the history says so far about the validity of a grant.
+// A hold is what has been recorded so far about the time in which a grant is valid. The code that
+// updates it is in hold.go.
 type hold struct {
-	from      time.Duration // true time from which it is recorded
-	until     time.Duration // the end of validity as last seen, on the client's clock
-	bounded   bool          // until is set
-	lastPoll  time.Duration // in true time
-	confirmed time.Duration // the last subjects.Report.Confirmed that was recorded
-	expired   bool          // the validity has ended and was not resumed
-	ended     bool          // released, or reported lost
-	abandoned bool          // its holder will not release it
+	// from is the true time at which the hold began, or last resumed after an expiry.
+	from time.Duration
+	// until is the lease's deadline as of the last poll, on the client's clock.
+	until time.Duration
+	// bounded reports that the lease has a deadline. If not, until has no meaning.
+	bounded bool
+	// lastPoll is the true time of the newest state of the lease that has been recorded.
+	lastPoll time.Duration
+	// confirmed is the latest subjects.Report.Confirmed for which Refresh has recorded an event. It
+	// keeps Refresh from recording a confirmation twice.
+	confirmed time.Duration
+	// expired reports that the deadline has passed. It is cleared if the lease becomes valid again.
+	expired bool
+	// ended reports that a release has begun, or that the lock has reported the lease as lost.
+	ended bool
+	// abandoned reports that the holder is leaving the lease to expire, and will not release it.
+	abandoned bool
 }
 
-// renewalState describes the renewals of a grant that are in progress.
+// renewalState describes the renewals of a grant that are in progress. There can be several, for
+// example an explicit renewal and one that the lock makes in the background.
 type renewalState struct {
-	running, manual int           // how many there are, and how many of them a Step asked for
-	open            bool          // an invoke is recorded, and its return is not
-	overlap         bool          // there was more than one at a time
-	start           time.Duration // when the first began
-	requestsBefore  int32         // the request count at that time
-	reportedAt      time.Duration // the time of the last renewal event from another process
+	// running is the number of renewals that the lock has begun and not finished.
+	running int
+	// manual is the number of explicit renewals (history.OpExtend) that are in progress.
+	manual int
+	// open reports that the history has the invoke of a renewal, but not yet its return.
+	open bool
+	// overlap reports that two renewals have run at once since running was last 0.
+	overlap bool
+	// start is the true time at which the first of the running renewals began.
+	start time.Duration
+	// requestsBefore is the value that Grant.requests had at start.
+	requestsBefore int32
+	// reportedAt is the true time of the latest renewal event of a remote lease.
+	reportedAt time.Duration
 }
 
-// releaseState describes the release of a grant, by its holder or by closing its client.
+// releaseState describes the release of a grant. Either the holder releases the grant, or a close
+// of the client's locker does.
 type releaseState struct {
-	invoked, returned bool
-	process           int
-	irregular         bool // it interrupted a renewal or came too late, and may need more requests
+	// invoked reports that the release has begun.
+	invoked bool
+	// returned reports that the release has returned.
+	returned bool
+	// process is the process number under which the release is recorded.
+	process int
+	// irregular reports that the release began during a renewal, or after the lease had ended. Such
+	// a release may need extra requests, so its request count is not recorded.
+	irregular bool
 }
 
-// Times are the true times of the calls that began and ended a grant. Each is 0 until it has happened.
+// Times are the true times of the acquire and the release of a grant. A time is 0 if its event has
+// not happened yet.
 type Times struct {
 	// Asked and Granted are the start and the end of the acquire.
 	Asked, Granted time.Duration
 	// Releasing and Released are the start and the end of the release.
 	Releasing, Released time.Duration
-	// Piped reports that the lock is a program that does not time its calls, so that the times include the
-	// pipe to it.
+	// Piped reports that the subject is a program that does not time its own calls. The times were
+	// then taken in this process, and include the delay of the pipe to the program.
 	Piped bool
 }
 
@@ -108,7 +157,8 @@ func (c *Client) NewThread() *Thread {
 // Env returns the client's index, runtime, clocks and settings. The caller must not modify it.
 func (c *Client) Env() *subjects.Env { return &c.env }
 
-// Choose draws a number in [0, n) from a named stream of the run's seed.
+// Choose returns a random number in [0, n) that is derived from the run's seed. Each stream name
+// has its own sequence of numbers, so a draw from one stream does not change the others.
 func (c *Client) Choose(stream string, n uint64) uint64 { return c.m.Choose(stream, n) }
 
 // Crashed reports whether the client has crashed.
@@ -118,14 +168,16 @@ func (c *Client) Crashed() bool {
 	return c.dead
 }
 
-// Locker returns the client's locker, or nil while it is being closed.
+// Locker returns the client's locker. It returns nil from the start of a close until a new locker
+// has been opened.
 func (c *Client) Locker() subjects.Locker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.locker
 }
 
-// Role returns the role of the client's current locker.
+// Role returns the restrictions that the client's locker puts on how a random run uses it, such as
+// never waiting for the lock. The zero Role has no restrictions.
 func (c *Client) Role() subjects.Role {
 	if p, ok := c.Locker().(subjects.RolePlayer); ok {
 		return p.Role()
@@ -133,7 +185,7 @@ func (c *Client) Role() subjects.Role {
 	return subjects.Role{}
 }
 
-// record adds an event, unless the client has crashed.
+// record adds e to the history, unless the client has crashed. c.mu must not be held.
 func (c *Client) record(e history.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +194,9 @@ func (c *Client) record(e history.Event) {
 	}
 }
 
-// nextProcess gives the thread a new process number, because its last operation may still take effect.
+// nextProcess gives the thread a new process number. It is needed after a call whose outcome is
+// unknown: that call may still take effect, so it overlaps the thread's later calls, and the calls
+// of one process number must not overlap.
 func (t *Thread) nextProcess() {
 	p := t.c.run.newProcess()
 	t.c.mu.Lock()
@@ -150,15 +204,16 @@ func (t *Thread) nextProcess() {
 	t.c.mu.Unlock()
 }
 
-// liveGrants returns the unreleased grants, oldest first. c.mu must be held.
+// liveGrants returns the grants that may still get events, oldest first. c.mu must be held.
 func (c *Client) liveGrants() []*Grant {
 	return slices.SortedFunc(maps.Values(c.grants), func(a, b *Grant) int {
 		return cmp.Compare(a.event.Grant, b.event.Grant)
 	})
 }
 
-// forgetIfDone removes a grant that will have no more events: it was released, or abandoned and
-// reported lost, and no renewal is in progress. c.mu must be held.
+// forgetIfDone removes g from its client's grants if g will get no more events. That is the case
+// when no renewal is in progress, and either the release has returned, or g was abandoned and has
+// been reported lost. Client.mu must be held.
 func (g *Grant) forgetIfDone() {
 	over := g.release.returned || g.abandoned && g.ended
 	if over && g.renewal.running == 0 {
@@ -166,8 +221,9 @@ func (g *Grant) forgetIfDone() {
 	}
 }
 
-// ownTimes replaces start and end with the times that the client's program has reported, and reports whether
-// it has reported both.
+// ownTimes replaces *start and *end with the times that a program has measured for its own call,
+// converted to true time. A time that the program did not report is left unchanged. The result says
+// whether the program reported both times.
 func (c *Client) ownTimes(own subjects.CallTimes, start, end *time.Duration) bool {
 	if own.Start != 0 {
 		*start = c.m.TrueAt(own.Start)
@@ -181,26 +237,40 @@ func (c *Client) ownTimes(own subjects.CallTimes, start, end *time.Duration) boo
 // Lease returns the lease that was granted.
 func (g *Grant) Lease() subjects.Lease { return g.lease }
 
-// Shared reports whether the grant is a reader's.
+// Shared reports whether the lock was granted in shared mode.
 func (g *Grant) Shared() bool { return g.event.Mode == history.Shared }
 
-// GrantState is a snapshot of a Grant. For a program, it is as of its last message.
+// A GrantState is a snapshot of a Grant. If the subject is a program, it shows the state that the
+// program last reported.
 type GrantState struct {
 	Times
-	// Valid reports that the holder has not released it, and knows of no expiry or loss.
-	Valid, Expired, Lost bool
-	// Reentered reports that the lease has an inner one.
+	// Valid reports that the holder has not crashed, has not begun to release the lease, and knows
+	// of no expiry or loss.
+	Valid bool
+	// Expired reports that the lease has run out by the holder's own clock.
+	Expired bool
+	// Lost reports that the lock has told the holder that the lease is lost, and that no release
+	// has begun since.
+	Lost bool
+	// Reentered reports that the holder has acquired the lock a second time, and has not yet
+	// released that inner lease.
 	Reentered bool
 }
 
-// State returns what the history says about g so far.
+// State returns what has been recorded about g so far. It does not poll the lease.
 func (g *Grant) State() GrantState {
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	return GrantState{Times: g.times, Valid: g.holds(), Expired: g.expired, Lost: g.ended && !g.release.invoked, Reentered: g.inner != nil}
+	return GrantState{
+		Times:     g.times,
+		Valid:     g.holds(),
+		Expired:   g.expired,
+		Lost:      g.ended && !g.release.invoked,
+		Reentered: g.inner != nil,
+	}
 }
 
-// holds reports whether the client holds the lock by g, as far as it knows. c.mu must be held.
+// holds reports whether the client believes that g still gives it the lock. Client.mu must be held.
 func (g *Grant) holds() bool { return !g.ended && !g.expired && !g.c.dead }
 
 // locked calls f with c.mu held.
@@ -210,7 +280,8 @@ func (c *Client) locked(f func()) {
 	f()
 }
 
-// eventOf returns an event of the grant.
+// eventOf returns an event about g with the given operation and phase. It does not record the
+// event.
 func (g *Grant) eventOf(op history.Op, phase history.Phase) history.Event {
 	e := g.event
 	e.Op, e.Phase = op, phase

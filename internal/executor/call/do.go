@@ -1,5 +1,8 @@
 package call
 
+// This file has Thread.Do, through which every call of a client passes, and the calls that change a
+// lease that the client already has.
+
 import (
 	"cmp"
 	"context"
@@ -11,11 +14,17 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Do performs a step, records it, and returns when the call has. It must run on a goroutine of the client's runtime.
-// It returns the new grant of an acquire or a downgrade, and the lock's error. That is errors.ErrUnsupported if the lock
-// has no such call.
+// Do makes the call that s describes, records it in the history, and returns when the call has
+// returned. It must run on a goroutine of the client's runtime, so that faults of the client affect
+// it.
+//
+// The grant is nil, except after a successful downgrade, or a successful acquire without a Body.
+// The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not offer
+// the call.
 func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 	g := s.Grant
+	// Let the caller cancel a call on a grant, and record the cancellation. An acquire handles
+	// Began by itself, in allowGivingUp.
 	if g != nil && s.Began != nil {
 		var cancel func()
 		ctx, cancel = context.WithCancel(ctx)
@@ -31,6 +40,7 @@ func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 	case history.OpInspect:
 		return nil, t.inspect(ctx, s.Lock)
 	case history.OpRelease:
+		// If the holder has reentered the lock, the inner lease must be released first.
 		var innerErr error
 		if g.inner != nil {
 			_, innerErr = t.change(ctx, Step{Op: history.OpLeave, Grant: g})
@@ -41,7 +51,9 @@ func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 	case history.OpRead:
 		return nil, g.access(func() { g.read = t.c.run.resource.read(g.event) })
 	case history.OpWrite:
-		read := g.read // the write may arrive after the next read
+		// Copy what was read, because the write may reach the resource after the holder's next read
+		// has replaced g.read.
+		read := g.read
 		return nil, g.access(func() { t.c.run.resource.write(g.event, read) })
 	case history.OpExpire:
 		g.abandon()
@@ -61,15 +73,21 @@ func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 	return nil, nil
 }
 
-// callEvent returns an event of a call on g that belongs to no process.
+// callEvent is like eventOf, but the event has no process number, fencing token or mode. It is for
+// the operations that only the history of a probe has, such as OpExtend and OpCancel, which belong
+// to no process.
 func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
 
-// change makes one of the calls that change a lease, between the events of its invoke and its return.
+// change makes a call that changes the lease of s.Grant: a renewal, a repeated release, a reentry,
+// the release of an inner lease, or a downgrade. In a probe, it records the call's invoke and
+// return. After a downgrade, it returns the new shared grant.
 func (t *Thread) change(ctx context.Context, s Step) (*Grant, error) {
 	g := s.Grant
-	if s.Op == history.OpReenter && g.inner != nil { // a reentry that was canceled has succeeded
+	// A grant has at most one inner lease. It can have one already if an earlier reentry was
+	// canceled but succeeded all the same.
+	if s.Op == history.OpReenter && g.inner != nil {
 		return nil, nil
 	}
 	e := g.callEvent(s.Op, history.Invoke)
@@ -91,23 +109,33 @@ func (t *Thread) change(ctx context.Context, s Step) (*Grant, error) {
 	case history.OpDowngrade:
 		shared, err = t.downgrade(ctx, s)
 	}
+
+	// Record what the call did to the hold, and then the return of the call.
 	g.poll()
 	switch {
 	case err == nil:
 		e.Phase = history.OK
 	case s.Op == history.OpExtend && errors.Is(err, errors.ErrUnsupported):
 		e.Phase = history.Info
-	case s.Shared && errors.Is(err, lock.ErrHeld): // not every lock allows a read inside a write
-		e.Phase, err = history.Info, nil
+	case s.Shared && errors.Is(err, lock.ErrHeld):
+		// A lock need not let its exclusive holder reenter in shared mode, so this refusal is not
+		// an error.
+		e.Phase = history.Info
+		err = nil
 	case s.Op == history.OpRepeat && !errors.Is(err, lock.ErrLost):
-		e.Phase, e.Detail = history.Info, err.Error()
+		// As with the first release, any error but ErrLost leaves the outcome unknown.
+		e.Phase = history.Info
+		e.Detail = err.Error()
 	default:
-		e.Phase, e.Detail = history.Fail, err.Error()
+		e.Phase = history.Fail
+		e.Detail = err.Error()
 	}
 	t.c.record(e)
 	return shared, err
 }
 
+// reenter acquires the lock of g a second time, in shared mode if shared is set, and keeps the new
+// lease in g.inner. It returns errors.ErrUnsupported if the lease has no such call.
 func (g *Grant) reenter(ctx context.Context, shared bool) error {
 	var inner subjects.Lease
 	err := errors.ErrUnsupported
@@ -123,6 +151,7 @@ func (g *Grant) reenter(ctx context.Context, shared bool) error {
 	return err
 }
 
+// leave releases the inner lease that reenter acquired, if there is one.
 func (g *Grant) leave(ctx context.Context) error {
 	inner := g.inner
 	if inner == nil {

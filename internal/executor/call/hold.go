@@ -1,5 +1,25 @@
 package call
 
+// This file records when a hold ends. A hold is the time in which a client believes that it holds
+// the lock. It ends at the earliest of these events: the lease expires on the client's clock, a
+// release is invoked, the lock reports the lease as lost, or the client crashes.
+//
+// The history must have the true time of that event, and not the time at which a goroutine noticed
+// it, which can be much later on a busy host or in a paused process. In this example, the timer
+// that should notice the expiry fires only after the holder has called release:
+//
+//	lease is valid   |=================|
+//	holder calls                       :          release
+//	timer fires                        :                      (late)
+//	history                          expire       release
+//
+// So the lease is polled not only by the timer, but also before a hold is used or ended. If a poll
+// finds that the lease has expired, it records the expiry at the time when it happened.
+//
+// Where a time is uncertain, it is rounded in favor of the lock: a recorded hold never begins
+// earlier or ends later than the real hold. So if two recorded holds overlap, the real holds did
+// too.
+
 import (
 	"context"
 	"errors"
@@ -11,45 +31,42 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A hold ends at the earliest of: expiry on the client's clock, the invoke of a release, a loss
-// notice, a crash. The history has the true time of each of these, not the time at which a goroutine
-// noticed it, which can be much later on a busy host or in a paused process:
-//
-//	validity    |=================|
-//	the alarm                     :         (late)        alarm
-//	release                       :              release
-//	recorded                    expire           release
-//
-// So the lease is polled before a hold is used or ended. If it has already expired, the expiry is
-// recorded at its own time.
-//
-// Uncertain times are rounded in favor of the lock: a recorded hold never begins earlier
-// or ends later than the real one.
-
-// leaseSnapshot is the state of a lease at true time at, or later.
+// A leaseSnapshot is the state of a lease as one poll saw it.
 type leaseSnapshot struct {
-	now     time.Duration // when it was taken
-	at      time.Duration // now, or earlier for a lease in another process
-	until   time.Duration
+	// now is the true time at which the snapshot was taken.
+	now time.Duration
+	// at is the true time that the snapshot describes: the state was read at that time or later. It
+	// equals now, except for a remote lease, where it is the time of the program's last report.
+	at time.Duration
+	// until is the lease's deadline, on the client's clock.
+	until time.Duration
+	// bounded reports that the lease has a deadline. If not, until has no meaning.
 	bounded bool
-	lost    bool // the holder was notified of a loss
-	// For a lease in another process, heldUntil is the latest time at which it was certainly not lost,
-	// and notifiedBy is the time by which its holder certainly knew of the loss.
-	remote                bool
-	heldUntil, notifiedBy time.Duration
+	// lost reports that the lock has told the holder that the lease is lost.
+	lost bool
+	// remote reports that a program holds the lease. The two times below are set only then.
+	remote bool
+	// heldUntil is the latest true time at which the holder certainly knew of no loss.
+	heldUntil time.Duration
+	// notifiedBy is the true time by which the holder certainly knew of the loss, if lost is set.
+	notifiedBy time.Duration
 }
 
-// asFinal returns v for use at the end of a hold, when later reports no longer count.
+// asFinal returns v as if it described the time at which it was taken, even if it rests on an older
+// report of a program. It is used when no later report will be considered, such as at the end of a
+// hold. A deadline that has passed since the report then counts as an expiry.
 func (v leaseSnapshot) asFinal() leaseSnapshot {
 	v.at = v.now
 	return v
 }
 
-// snapshot returns the state of the lease. c.mu must not be held, because a lease may hold its own
-// mutex while it calls the observer.
+// snapshot returns the current state of the lease. Client.mu must not be held, because that could
+// deadlock: a lease may hold its own mutex while it calls Client.RenewInvoked, which takes
+// Client.mu.
 //
-// The time is read first, so the state is at least as new. If the validity ended before that
-// time, there was certainly no renewal, and if no loss is reported, none was reported by then.
+// snapshot reads the time before the state, so the state is at least as new as the time. Hence, if
+// the deadline lies before that time, the lease had certainly not been renewed by then. And if the
+// state shows no loss, none had been reported by then.
 func (g *Grant) snapshot() leaseSnapshot {
 	v := leaseSnapshot{now: g.c.run.now()}
 	v.at = v.now
@@ -62,17 +79,23 @@ func (g *Grant) snapshot() leaseSnapshot {
 	return v
 }
 
-// remoteSnapshot returns the state that another process last reported. The process may have renewed
-// since, and been paused before it could report that. So an expiry counts only once the process
-// confirms it, or when the hold ends anyway:
+// remoteSnapshot completes v with the state that a program last reported for the lease r. The
+// program may have renewed the lease since, and been paused before it could report the renewal:
 //
-//	process   valid until |          renewed       | stopped      |
-//	reports   ............|..........              |              | valid until then
+//	program   reports deadline D    renews    is paused ............ reports a later deadline
+//	time      ---------------------------------------------- D ----------------------------->
+//
+// In this example, the lease did not expire at D. So the snapshot describes the time of the report,
+// and not the present. An expiry is then recorded only when a report from after the deadline
+// confirms it, or when the hold ends anyway (see asFinal).
 func (g *Grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot {
 	lost := r.Lost()
-	v.remote, v.notifiedBy, v.lost = true, v.now, lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
+	v.remote = true
+	v.notifiedBy = v.now
+	v.lost = lost.Err() != nil && !errors.Is(context.Cause(lost), lock.ErrReleased)
 	report := r.Report()
 	v.until, v.bounded = report.Until, report.Bounded
+	// The report has times on the client's clock. Convert them to true times.
 	if at, ok := g.c.m.ReachedAt(report.At, v.now); ok {
 		v.at = at
 	}
@@ -83,10 +106,12 @@ func (g *Grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot
 	return v
 }
 
-// poll records changes to the hold up to now, and reports whether more can follow.
+// poll reads the state of the lease, and records any expiry, resumption or loss since the last
+// poll. It returns false if further polls are pointless, because the hold has ended or the client
+// has crashed.
 func (g *Grant) poll() bool { return g.update(g.snapshot()) }
 
-// update records the changes that v shows, and reports whether more can follow.
+// update is like poll, but uses a snapshot that the caller has taken. Client.mu must not be held.
 func (g *Grant) update(v leaseSnapshot) bool {
 	g.c.mu.Lock()
 	if g.c.dead {
@@ -94,36 +119,46 @@ func (g *Grant) update(v leaseSnapshot) bool {
 		return false
 	}
 	resumed := g.apply(v)
-	live, until, rearm := !g.ended, g.until, g.watch.Rearm
+	live := !g.ended
+	until := g.until
+	rearm := g.watch.Rearm
 	g.c.mu.Unlock()
+	// The world stopped its timer when the lease expired, so it must be told the new deadline.
 	if resumed && rearm != nil {
 		rearm(until)
 	}
 	return live
 }
 
-// nextExpiry returns the end of validity if it is in the future.
+// nextExpiry returns the lease's deadline on the client's clock, as of the last poll. ok is false
+// if the lease has no deadline, or if the client no longer holds it.
 func (g *Grant) nextExpiry() (until time.Duration, ok bool) {
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
 	return g.until, g.bounded && g.holds()
 }
 
-// apply records the changes that v shows, and reports whether the hold resumed. c.mu must be held.
+// apply records the changes to the hold that the snapshot v shows. It reports whether the lease had
+// expired and is now valid again, with a new deadline. Client.mu must be held.
 func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if g.ended || v.at < g.lastPoll {
-		return false // ended, or a later snapshot was applied first
+		return false // the hold has ended, or a newer snapshot has been applied already
 	}
+	// If the lease is lost, the holder learned of the loss at some moment in the interval [since,
+	// knew] of true time.
 	since, knew := v.heldUntil, v.notifiedBy
 	if !v.remote {
 		since, knew = g.c.m.CertainUntil(g.lastPoll, v.at), v.at
 	}
 	if g.abandoned {
+		// Nobody queries an abandoned lease, so no later report would confirm its expiry.
 		v = v.asFinal()
 	}
 	if v.bounded {
 		resumed = g.applyValidity(v)
-	} else if v.remote && g.expired && !v.lost { // its holder was in doubt, and is no longer
+	} else if v.remote && g.expired && !v.lost {
+		// The program had doubts about its lease, which counted as an expiry. It now calls the
+		// lease valid again, without a deadline.
 		g.bounded = false
 		g.resume()
 	}
@@ -136,34 +171,41 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	return resumed
 }
 
-// applyValidity records the expiry and resumption of a lease. If the old expiry lay between two polls,
-// and the lease was also extended between them, there may have been a gap:
+// applyValidity is the part of apply for a lease with a deadline. It records that the lease has
+// expired, or that it has become valid again, and reports whether it has become valid again.
+//
+// There is one unclear case. If the old deadline passed between two polls, and the lease was also
+// extended between them, then the extension may have come before or after that deadline:
 //
 //	polls       |        last                 now       |
 //	validity    |==================|  ?    ?=================|
 //
-// A lock that promises EndIsFinal must have extended the lease in time. For any other lock,
-// the holder did not certainly hold the lock in between.
+// A lock that promises EndIsFinal never revives an expired lease, so it must have extended the
+// lease in time. With any other lock there may have been a gap, so the history gets an expiry at
+// the old deadline and a resumption now.
 func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
+	// before is the old deadline, and was reports whether the lease had a deadline at all.
 	before, was := g.until, g.bounded
 	g.until, g.bounded = v.until, true
 	end, ended := g.c.m.ReachedAt(v.until, v.at)
 	switch {
-	case ended:
+	case ended: // the current deadline has passed
 		if !g.expired {
 			g.expire(end)
 		}
 		return false
-	case g.expired:
-	case !was || g.c.run.promises.EndIsFinal || v.until <= before:
+	case g.expired: // the lease had expired, and now has a deadline in the future
+	case !was || g.c.run.promises.EndIsFinal || v.until <= before: // there cannot have been a gap
 		return false
-	default:
+	default: // the lease was extended, perhaps only after the old deadline
 		end, ended = g.c.m.ReachedAt(before, v.at)
 		if !ended {
 			return false
 		}
 		g.expire(end)
 	}
+	// At this point the hold is recorded as expired, although its deadline is in the future. So the
+	// hold resumes, unless the lease is lost.
 	if v.lost {
 		return false
 	}
@@ -171,28 +213,32 @@ func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	return true
 }
 
+// expire records that the lease expired at the given true time. Client.mu must be held.
 func (g *Grant) expire(at time.Duration) {
 	g.record(at, history.OpExpire)
 	g.expired = true
 }
 
-// resume records that the hold resumed. It uses the current time, because the lease may have become
-// valid again only after the poll began.
+// resume records that an expired lease is valid again. It uses the current time and not that of the
+// snapshot, because the lease may have become valid only after the poll began. Client.mu must be
+// held.
 func (g *Grant) resume() {
 	g.expired = false
 	g.from = max(g.from, g.c.run.now())
 	g.record(g.from, history.OpResume)
 }
 
-// record adds an event of the hold, but not before its beginning: a lease that expired
-// before Acquire returned has an empty hold.
+// record adds an event about the hold at the given true time, or at the beginning of the hold if
+// that is later. For example, a lease that expired before Acquire returned gets a hold of length
+// zero.
 func (g *Grant) record(at time.Duration, op history.Op) {
 	e := g.eventOf(op, history.Info)
 	g.c.run.addAt(max(at, g.from), e)
 }
 
-// recordLoss records a loss notice between two times: the holder certainly held the lock until since, and
-// certainly knew by at.
+// recordLoss records that the lock told the holder of a loss at some moment in the interval [since,
+// at] of true time. The history needs both ends: the hold is certain only up to the first, and the
+// holder is known to have been told only by the second.
 func (g *Grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.eventOf(history.OpLost, history.Info)
@@ -202,8 +248,9 @@ func (g *Grant) recordLoss(since, at time.Duration) {
 	g.c.run.addAt(at, e)
 }
 
-// Crash records the crash of the process, and whatever ended before it. Nothing that its
-// threads do later is recorded.
+// Crash records that the client's process crashes now, together with any expiry or loss of its
+// leases that came before the crash. Nothing that the client's threads do later is recorded. The
+// world calls Crash just before it kills the process.
 func (c *Client) Crash() {
 	c.mu.Lock()
 	if c.dead {
@@ -212,9 +259,12 @@ func (c *Client) Crash() {
 	}
 	c.dead = true
 	at := c.run.now()
-	live, process := c.liveGrants(), c.run.newProcess()
+	live := c.liveGrants()
+	process := c.run.newProcess()
 	c.mu.Unlock()
-	for _, g := range live { // nothing polls them after this
+	// Poll each grant a last time, as of the crash. This uses apply, because poll ignores a client
+	// that has crashed.
+	for _, g := range live {
 		v := g.snapshot()
 		v.now, v.at = at, at
 		v = g.afterCrash(v)
@@ -225,25 +275,31 @@ func (c *Client) Crash() {
 	c.run.addAt(at, history.Event{Client: c.index, Process: process, Op: history.OpCrash, Phase: history.Info})
 }
 
-// afterCrash adjusts v for a holder that has crashed and cannot be queried again. A program whose
-// lease has no expiry may have known of a loss and had no chance to report it. So if its lock was
-// granted again, its hold is certain only up to its last response.
+// afterCrash adjusts the last snapshot v of a lease whose holder has crashed, and so cannot be
+// queried again.
+//
+// A program whose lease has no deadline may have learned of a loss, and crashed before it could
+// report the loss. That is plausible if the lock has been granted again, and the program has been
+// silent for at least the shortest hold that the lock promises. The lease then counts as lost, so
+// that the hold is certain only up to the program's last report.
 func (g *Grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
 	unsure := v.remote && !v.bounded && !v.lost
 	if unsure && r.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestHold {
-		v.lost, v.notifiedBy = true, v.now
+		v.lost = true
+		v.notifiedBy = v.now
 	}
 	return v
 }
 
-// startWatch makes the world poll g whenever its lease may have ended.
+// startWatch asks the world to poll g whenever its lease may have expired or been lost.
 func (g *Grant) startWatch() {
 	watch := g.c.m.Watch(g.lease, g.poll, g.nextExpiry)
 	g.c.locked(func() { g.watch = watch })
 }
 
-// Flush records the changes to the holds of some locks up to the end of a history, without ending any.
+// Flush polls the client's grants of the given locks, so that the history has every expiry and loss
+// up to now. It is called just before the history is taken, and does not release anything.
 func (c *Client) Flush(locks []string) {
 	c.mu.Lock()
 	live := c.liveGrants()

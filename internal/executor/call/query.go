@@ -1,5 +1,9 @@
 package call
 
+// This file has the calls that use a lease or a lock without changing who holds it: queries of a
+// lease's validity, accesses to the protected resource and to the data stored with the lock, and
+// lookups of the holder.
+
 import (
 	"context"
 	"errors"
@@ -11,9 +15,12 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// Refresh queries a program about its lease, and records what has changed. If its lock confirms the lease, that is
-// recorded as a query of the validity. Refresh blocks while the program is paused, and returns an error if there is
-// no response; the previous one then still counts. A lease in this process needs no query.
+// Refresh asks a program for the current state of its lease, and records what has changed. If the
+// lock library itself answered that the lease is valid, Refresh also records that answer as an
+// OpAsk event. It does nothing for a lease in this process, whose state can be read at any time.
+//
+// Refresh blocks while the program is paused. If the program does not respond, Refresh returns an
+// error, and the program's previous report remains in force.
 func (g *Grant) Refresh(ctx context.Context) error {
 	r, remote := g.lease.(subjects.Remote)
 	if !remote {
@@ -28,16 +35,19 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	began := g.c.m.TrueAt(confirmed)
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
+	// Record each confirmation only once, and only if the query began during the current hold.
 	if g.holds() && confirmed > g.confirmed && began >= g.from {
 		g.confirmed = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
-		e.TTL, e.NotBefore = 1, int64(began)
+		e.TTL = 1 // 1ns means that the lease is valid for an unknown time
+		e.NotBefore = int64(began)
 		g.c.run.add(e)
 	}
 	return nil
 }
 
-// ask queries the lease in every way that it offers, and records the answers.
+// ask performs a step with OpAsk. It asks whether the lease is valid, in every way that the lease
+// offers, and records the answers.
 func (g *Grant) ask(ctx context.Context) {
 	g.askAfterLoss(ctx)
 	if g.lease.Lost().Err() == nil {
@@ -50,6 +60,7 @@ func (g *Grant) ask(ctx context.Context) {
 	e := g.eventOf(history.OpAsk, history.OK)
 	e.NotBefore = int64(g.c.run.now())
 	e.TTL = asker.Remaining()
+	// The sign of TTL records the answer of Valid: it is positive exactly if the lease is valid.
 	if asker.Valid() {
 		e.TTL = max(e.TTL, 1)
 	} else {
@@ -58,8 +69,12 @@ func (g *Grant) ask(ctx context.Context) {
 	g.c.record(e)
 }
 
-// askAfterLoss queries a lost lease of a program, which may call it valid again, as a leader does that is
-// elected anew. Once the client has another lease of that name, the answer may be about that.
+// askAfterLoss queries a program about a lease that it has reported as lost, and reopens the hold
+// if the program calls the lease valid again. That happens, for example, when a former leader is
+// elected again.
+//
+// The answer is ignored if the client has another grant of the same lock, because the program may
+// then be describing that other grant.
 func (g *Grant) askAfterLoss(ctx context.Context) {
 	r, remote := g.lease.(subjects.Remote)
 	if !remote || g.poll() {
@@ -72,7 +87,10 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 	replaced := slices.ContainsFunc(g.c.liveGrants(), func(o *Grant) bool { return o != g && o.event.Lock == g.event.Lock })
 	again := !g.release.invoked && !g.c.dead && !replaced
 	if again {
-		g.ended, g.expired = false, true // the next poll resumes the hold, unless its deadline has passed
+		// Treat the lease as expired instead of lost. The next poll then resumes the hold, unless
+		// the lease's deadline has passed.
+		g.ended = false
+		g.expired = true
 	}
 	g.c.mu.Unlock()
 	if again {
@@ -80,8 +98,12 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 	}
 }
 
-// access makes a round trip to the protected resource, and runs f there. A holder in another process commits to the
-// access when it is queried. If it is paused first, it makes the access afterwards, whatever has happened to the lease.
+// access sends a request from the holder to the protected resource, and runs f at the moment when
+// the request arrives there. A holder in this process abandons the access if it is told of a loss.
+//
+// A program does not make the access itself. Instead, access queries the program, and treats the
+// response as the program's decision to go ahead. If the program is paused before it responds, the
+// access happens after the pause, whatever has become of the lease by then.
 func (g *Grant) access(f func()) error {
 	ctx := g.lease.Lost()
 	if _, remote := g.lease.(subjects.Remote); remote {
@@ -91,20 +113,24 @@ func (g *Grant) access(f func()) error {
 		return err
 	}
 	return g.c.m.Access(ctx, func() {
+		// If the lease has ended, the history must show that before it shows the access.
 		g.poll()
 		f()
 	})
 }
 
-// loadData reads and records the data stored with the lock, if the run uses it.
+// loadData reads the data that is stored with the lock, and records its value. It does nothing
+// unless the lock can store data and the scenario uses that feature.
 func (g *Grant) loadData() {
 	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data {
-		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // empty for a new lock
+		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // a new lock has no data, which counts as 0
 		g.recordData(history.OpLoad, history.OK, value)
 	}
 }
 
-// storeData sets the lock's data to a unique value. It does nothing for a shared holder.
+// storeData sets the data that is stored with the lock to a new value. The lock writes the value to
+// the store only with a later renewal or the release, so storeData records just the invoke. It does
+// nothing for a shared holder, or in the cases in which loadData does nothing.
 func (g *Grant) storeData() {
 	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.dataWrites++
@@ -113,16 +139,21 @@ func (g *Grant) storeData() {
 	}
 }
 
-// dataValue returns the value that the holder stored last.
+// dataValue returns the value that the holder last passed to the lock. The value combines the
+// number of the grant with the number of the write, so that the checker can tell which write a
+// later holder has read. For example, the third write under grant 14 has the value 14003.
 func (g *Grant) dataValue() int64 { return g.event.Grant*1000 + g.dataWrites }
 
+// recordData records an OpLoad or OpStore event with the given value.
 func (g *Grant) recordData(op history.Op, phase history.Phase, value int64) {
 	e := g.event
-	e.Op, e.Phase, e.Value = op, phase, value
+	e.Op, e.Phase = op, phase
+	e.Value = value
 	g.c.record(e)
 }
 
-// inspect looks up the holder of a lock, if the subject can.
+// inspect asks the locker who holds the lock called name, and records the call and its answer. It
+// returns errors.ErrUnsupported if the locker has no such call.
 func (t *Thread) inspect(ctx context.Context, name string) (err error) {
 	c := t.c
 	inspector, ok := c.Locker().(subjects.Inspector)
@@ -136,9 +167,12 @@ func (t *Thread) inspect(ctx context.Context, name string) (err error) {
 	owner, token, err := inspector.Inspect(ctx, name)
 	e.Requests = requests.sent()
 	if err != nil {
-		e.Phase, e.Detail = history.Fail, err.Error()
+		e.Phase = history.Fail
+		e.Detail = err.Error()
 	} else {
-		e.Phase, e.Holder, e.Token = history.OK, world.OwnerIndex(owner), token
+		e.Phase = history.OK
+		e.Holder = world.OwnerIndex(owner)
+		e.Token = token
 	}
 	c.record(e)
 	return err

@@ -10,13 +10,14 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// recorder collects the history of a run. In the live world many goroutines use it.
+// A recorder collects the history of a run, and hands out the numbers of grants and processes. It
+// is safe for concurrent use, because live clients run in parallel.
 type recorder struct {
-	mu        sync.Mutex
-	now       func() time.Duration
-	history   history.Events
-	grants    atomic.Int64
-	processes atomic.Int64
+	mu        sync.Mutex           // guards history
+	now       func() time.Duration // returns the true time
+	history   history.Events       // in the order of recording, which is not always the order of time
+	grants    atomic.Int64         // how many grant numbers have been handed out
+	processes atomic.Int64         // how many process numbers have been handed out
 }
 
 // add records e with the current time, and returns that time.
@@ -28,7 +29,8 @@ func (r *recorder) add(e history.Event) time.Duration {
 	return time.Duration(e.At)
 }
 
-// addAt records e at a time that may already have passed.
+// addAt records e with the given true time, which may lie in the past. For example, an expiry is
+// often noticed only some time after it happened.
 func (r *recorder) addAt(at time.Duration, e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -36,25 +38,29 @@ func (r *recorder) addAt(at time.Duration, e history.Event) {
 	r.history = append(r.history, e)
 }
 
-// newGrant returns the number of the next grant.
+// newGrant returns the number for a new grant. Grants are numbered from 1, across all locks.
 func (r *recorder) newGrant() int64 { return r.grants.Add(1) }
 
-// grantedAfter reports whether the lock of a grant has a later one.
+// grantedAfter reports whether the lock that the event grant names has been granted again since
+// that grant.
 func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(r.history, func(e history.Event) bool { return e.Lock == grant.Lock && e.Grant > grant.Grant })
 }
 
-// newProcess returns a new process number.
+// newProcess returns a process number that has not been used. Processes are numbered from 0.
 func (r *recorder) newProcess() int { return int(r.processes.Add(1) - 1) }
 
-// Take returns the events between two true times that concern the given locks or a whole client. They are sorted,
-// and their times count from since. It then starts a new history.
+// Take returns the events whose true time lies in [since, end]. They are sorted, and their times
+// are shifted so that since becomes 0. The result has the events of the given locks, and the events
+// that name no lock, such as crashes. Take then empties the history, so all other events are
+// discarded.
 func (r *recorder) Take(since, end time.Duration, locks []string) history.Events {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	from, h := int64(since), r.history[:0]
+	from := int64(since)
+	h := r.history[:0] // filter in place
 	for i := range r.history {
 		e := &r.history[i]
 		otherLock := e.Lock != "" && !slices.Contains(locks, e.Lock)
@@ -63,7 +69,7 @@ func (r *recorder) Take(since, end time.Duration, locks []string) history.Events
 		}
 		e.At -= from
 		if e.NotBefore > 0 {
-			e.NotBefore = max(1, e.NotBefore-from)
+			e.NotBefore = max(1, e.NotBefore-from) // 0 would mean that the field is not set
 		}
 		h = append(h, *e)
 	}
@@ -72,8 +78,9 @@ func (r *recorder) Take(since, end time.Duration, locks []string) history.Events
 	return h
 }
 
-// Extract removes the events of the given locks from the history, and returns them sorted, together with
-// those that concern a whole client.
+// Extract removes the events of the given locks from the history, and returns them sorted by time.
+// The result also has the events that name no lock, such as crashes. Those events stay in the
+// history, because they concern the other locks too.
 func (r *recorder) Extract(locks []string) (h history.Events) {
 	wanted := make(map[string]bool, len(locks))
 	for _, name := range locks {
@@ -91,7 +98,7 @@ func (r *recorder) Extract(locks []string) (h history.Events) {
 	return h
 }
 
-// Sort orders events by time. Those of one instant keep their order.
+// Sort orders events by time. Events with the same time keep their order.
 func Sort(h history.Events) {
 	byTime := func(a, b history.Event) int { return cmp.Compare(a.At, b.At) }
 	if !slices.IsSortedFunc(h, byTime) {

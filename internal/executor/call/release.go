@@ -1,5 +1,8 @@
 package call
 
+// This file makes and records the calls by which a client gives up a lease: a release, leaving the
+// lease to expire, a close of the locker, and an exit of the process.
+
 import (
 	"context"
 	"errors"
@@ -12,14 +15,16 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// The details of a release that was part of another call.
+// These are the values of history.Event.Detail for a release that was part of another call.
 const (
-	ByClose     = "by close"
-	byDowngrade = "by downgrade"
+	ByClose     = "by close"     // a close of the locker released the lease
+	byDowngrade = "by downgrade" // a downgrade replaced the lease with a shared lease
 )
 
-// beginRelease polls a last time, and ends the hold with the invoke of a release by a process. It returns false if the
-// client has crashed, or the lock was already released.
+// beginRelease records the invoke of a release under the given process number, which ends the hold.
+// It first polls the lease a last time, so that an earlier expiry or loss is recorded too. It
+// returns false, and records nothing, if the client has crashed or a release of g has already
+// begun.
 func (g *Grant) beginRelease(process int) bool {
 	v := g.snapshot().asFinal()
 	g.c.mu.Lock()
@@ -39,21 +44,27 @@ func (g *Grant) beginRelease(process int) bool {
 	return true
 }
 
-// recordRelease records the return of a release whose invoke was recorded by beginRelease.
+// recordRelease records the return of a release whose invoke was recorded by beginRelease. requests
+// is the number of requests that the release sent to the store, or 0 if that is unknown.
 func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32) {
 	e := g.event
-	e.Op, e.Phase, e.Detail = history.OpRelease, phase, detail
+	e.Op = history.OpRelease
+	e.Phase = phase
+	e.Detail = detail
 	g.c.mu.Lock()
 	if !g.release.irregular {
 		e.Requests = requests
 	}
-	e.Process, g.release.returned = g.release.process, true
+	e.Process = g.release.process
+	g.release.returned = true
 	g.forgetIfDone()
 	g.c.mu.Unlock()
 	g.c.record(e)
 }
 
-// release releases g. A grant that the client's close has released is released again, which is not recorded.
+// release releases g, and records the call. If a close of the locker has already released g,
+// release still calls the lock, as a user's deferred release would, but does not record that second
+// release.
 func (t *Thread) release(ctx context.Context, g *Grant) error {
 	c := t.c
 	recorded := g.beginRelease(g.event.Process)
@@ -68,16 +79,19 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	case !recorded:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
-		// Only a program can signal a loss now: a lease in this process may cancel Lost to show that it was released.
+		// A lock should not report a loss after a successful release, so record it if it does. This
+		// can be detected only for a program, because a lease in this process may cancel its Lost
+		// context just to show that it was released.
 		if r, ok := g.lease.(subjects.Remote); ok {
 			r.OnLossAfterRelease(func() { c.record(g.eventOf(history.OpLost, history.Info)) })
 		}
 	case errors.Is(err, lock.ErrLost):
 		g.recordRelease(history.Fail, err.Error(), requests.sent())
-	default:
+	default: // the outcome is unknown
 		g.recordRelease(history.Info, err.Error(), requests.sent())
 		t.nextProcess()
 	}
+	// Prefer the times that a program has measured itself, which exclude the pipe to the program.
 	if timed, ok := g.lease.(subjects.Timed); ok {
 		c.ownTimes(timed.ReleaseTimes(), &start, &end)
 	}
@@ -85,7 +99,8 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	return err
 }
 
-// abandon lets a lease expire without a release. Closing the client may still release it.
+// abandon performs a step with OpExpire: it notes that the holder is leaving the lease to expire,
+// and will not release it. A close of the locker may still release the lease.
 func (g *Grant) abandon() {
 	g.poll()
 	g.c.mu.Lock()
@@ -94,8 +109,12 @@ func (g *Grant) abandon() {
 	g.forgetIfDone()
 }
 
-// close closes the locker, which other goroutines may be using, and opens another. Closing releases
-// the client's grants but does not report the outcomes.
+// close closes the client's locker, which other threads may be using, and opens a new locker. If
+// the client's role is to exit after a close, the process exits instead, and restarts after
+// downtime. close does nothing if the locker cannot be closed, or is being closed already.
+//
+// Closing a locker releases all its leases, but does not say which of those releases succeeded. So
+// each is recorded with an unknown outcome.
 func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c := t.c
 	exit := c.Role().ExitAfterClose
@@ -111,6 +130,8 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c.run.add(e)
 	live := c.liveGrants()
 	c.mu.Unlock()
+
+	// The holds end now, because the lock may free them at any moment during Close.
 	var released []*Grant
 	for _, g := range live {
 		if g.beginRelease(e.Process) {
@@ -123,9 +144,11 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	for _, g := range released {
 		g.recordRelease(history.Info, ByClose, 0)
 	}
-	e.Phase, e.Requests = history.OK, requests.sent()
+	e.Phase = history.OK
+	e.Requests = requests.sent()
 	if err != nil {
-		e.Phase, e.Detail = history.Info, err.Error()
+		e.Phase = history.Info
+		e.Detail = err.Error()
 	}
 	c.record(e)
 	if exit {
@@ -134,7 +157,8 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c.reopen()
 }
 
-// reopen opens a new lock for a client that was closed.
+// reopen opens a new locker after a close. If that fails, the run fails. Every thread gets a new
+// process number, because a call on the old locker may still take effect.
 func (c *Client) reopen() {
 	locker, err := c.m.Open(c.env)
 	if err != nil {
@@ -149,7 +173,8 @@ func (c *Client) reopen() {
 	}
 }
 
-// exit ends the process, which starts again after downtime. It blocks until the process has ended.
+// exit crashes the client's process, which the world starts again after downtime. It blocks until
+// the process has been killed, so that the calling thread makes no further calls.
 func (c *Client) exit(downtime time.Duration) {
 	c.m.Crash(downtime)
 	_ = c.rt.Sleep(context.Background(), world.Forever)

@@ -1,5 +1,9 @@
 package call
 
+// This file records the renewals of a lease. A lock usually renews in the background, where the
+// executor cannot see the call. So the lock reports the start and the end of each renewal to its
+// Client, which implements subjects.Observer.
+
 import (
 	"context"
 	"errors"
@@ -9,7 +13,9 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// renew renews the lease manually, if the lock supports that. The observer records it.
+// renew renews the lease by an explicit call, or returns errors.ErrUnsupported if the lease has no
+// such call. It does not record the renewal, because the lock reports explicit renewals to the
+// Observer too.
 func (g *Grant) renew(ctx context.Context) error {
 	r, ok := g.lease.(subjects.Renewer)
 	if !ok {
@@ -18,16 +24,19 @@ func (g *Grant) renew(ctx context.Context) error {
 	g.c.locked(func() { g.renewal.manual++ })
 	err := r.Renew(g.requests.attach(ctx))
 	g.c.locked(func() { g.renewal.manual-- })
+	// A successful renewal has also stored the data that the holder last set; see storeData.
 	if err == nil && g.dataWrites > 0 {
 		g.recordData(history.OpStore, history.OK, g.dataValue())
 	}
 	return err
 }
 
-// RenewInvoked implements subjects.Observer.
+// RenewInvoked implements subjects.Observer. It records that a renewal of l has begun.
 func (c *Client) RenewInvoked(l subjects.Lease) { c.recordRenewal(l, (*Grant).renewInvoked) }
 
-// RenewReturned implements subjects.Observer.
+// RenewReturned implements subjects.Observer. It records that a renewal of l has returned err.
+// After an error, the outcome is unknown, unless lost says that the error proves the lease to be
+// lost.
 func (c *Client) RenewReturned(l subjects.Lease, err error, lost bool) {
 	c.recordRenewal(l, func(g *Grant) {
 		switch {
@@ -41,8 +50,9 @@ func (c *Client) RenewReturned(l subjects.Lease, err error, lost bool) {
 	})
 }
 
-// recordRenewal calls record with c.mu held, if the grant of l is known. A lock may begin a renewal before Acquire has
-// returned.
+// recordRenewal finds the grant of l, calls record for it with c.mu held, and then polls the lease.
+// It does nothing if the client has crashed or the grant is unknown. A grant can be unknown because
+// a lock may begin to renew before its Acquire has returned.
 func (c *Client) recordRenewal(l subjects.Lease, record func(*Grant)) {
 	c.mu.Lock()
 	g := c.grants[l]
@@ -55,33 +65,42 @@ func (c *Client) recordRenewal(l subjects.Lease, record func(*Grant)) {
 	g.poll()
 }
 
-// renewInvoked records the start of a renewal. If another is in progress, that one ends with an
-// unknown outcome, because a later return could belong to either. c.mu must be held.
+// renewInvoked records the start of a renewal. If an earlier renewal is still in progress, that
+// renewal is recorded as ending now with an unknown outcome, because the Observer cannot tell to
+// which of the two a later return belongs. Client.mu must be held.
 func (g *Grant) renewInvoked() {
 	g.renewal.running++
 	if g.renewal.running > 1 {
 		g.renewal.overlap = true
 		g.recordRenew(history.Info, "another one began", 0)
 	} else {
-		g.renewal.overlap, g.renewal.requestsBefore, g.renewal.start = false, g.requests.Load(), g.c.run.now()
+		g.renewal.overlap = false
+		g.renewal.requestsBefore = g.requests.Load()
+		g.renewal.start = g.c.run.now()
 	}
 	g.recordRenew(history.Invoke, "", 0)
 }
 
-// renewReturned records the end of a renewal, with its request count if no other renewal overlapped
-// it. c.mu must be held.
+// renewReturned records the end of a renewal. The event has a request count only if the renewal
+// succeeded and no other renewal overlapped it. Client.mu must be held.
 func (g *Grant) renewReturned(phase history.Phase, detail string) {
-	if g.renewal.running == 0 { // it proves no extension from now on, but shows that the lock renews
+	if g.renewal.running == 0 {
+		// The renewal began before the grant was known, so its start was not recorded. Record both
+		// events now, to show that the lock renews. The outcome is given as unknown, because a
+		// success would wrongly claim that the lease was extended from now.
 		g.recordRenew(history.Invoke, "", 0)
 		g.recordRenew(history.Info, "it began before its grant was known", 0)
 		return
 	}
 	g.renewal.running--
 	switch {
-	case g.renewal.overlap && g.renewal.running > 0: // another one is still in progress
+	case g.renewal.overlap && g.renewal.running > 0:
+		// Of overlapping renewals, only the last to return is recorded.
 	case g.renewal.overlap:
 		g.recordRenew(history.Info, "the last of several", 0)
-	case phase != history.OK: // interrupted, or it may have needed more requests
+	case phase != history.OK:
+		// A failed renewal may have been cut short or have needed retries, so its request count
+		// means nothing.
 		g.recordRenew(phase, detail, 0)
 	default:
 		g.recordRenew(phase, detail, g.requests.since(g.renewal.start, g.renewal.requestsBefore))
@@ -89,15 +108,22 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	g.forgetIfDone()
 }
 
+// recordRenew adds one OpRenew event to the history. Invokes and returns must alternate, so it
+// drops an invoke while a renewal is open, and a return while none is. Client.mu must be held.
 func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) {
 	if g.renewal.open == (phase == history.Invoke) {
 		return
 	}
 	g.renewal.open = phase == history.Invoke
 	e := g.event
-	e.Op, e.Phase, e.Detail, e.Requests = history.OpRenew, phase, detail, requests
+	e.Op = history.OpRenew
+	e.Phase = phase
+	e.Detail = detail
+	e.Requests = requests
 	e.Background = phase == history.Invoke && g.renewal.manual == 0
 	if r, ok := g.lease.(subjects.Remote); ok {
+		// Use the time that the program has reported, but keep the event after the previous renewal
+		// event and after the beginning of the hold.
 		g.renewal.reportedAt = max(g.renewal.reportedAt, g.from, g.reportedRenewal(r.Report(), phase))
 		g.c.run.addAt(g.renewal.reportedAt, e)
 		return
@@ -105,10 +131,13 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	g.c.run.add(e)
 }
 
-// reportedRenewal returns the true time of the start or end of a renewal that another process has just
-// reported. That may be some time ago.
+// reportedRenewal returns the true time of the start (phase Invoke) or the end of a renewal that a
+// program has just reported in r. The report took time to arrive, so the result may lie in the
+// past. If the exact time is unknown, a start gets the earliest possible time, and an end gets the
+// latest.
 func (g *Grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
-	now, at := g.c.run.now(), r.By
+	now := g.c.run.now()
+	at := r.By
 	if phase == history.Invoke {
 		at = r.At
 	}

@@ -1,5 +1,9 @@
 package call
 
+// This file counts the requests that each call of a lock sends to its store, so that the checker
+// can tell what a call cost and whether it left a write in doubt. It applies only to subjects that
+// use the lock.Store of their environment, which Run.Start wraps in a countingStore.
+
 import (
 	"context"
 	"errors"
@@ -10,41 +14,60 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// requestCounter counts the store requests of one call. It travels in the call's context, so an
-// acquire's counter also counts the background work for its grant: the requests of a renewal are the
-// increase in that counter. Requests without such a context are not counted.
+// A requestCounter counts the store requests of one call, and notes how they ended. The
+// countingStore finds the counter in the context of each request, and does not count a request
+// whose context has none.
+//
+// A lock derives the context of its background renewals from that of the acquire, so the counter of
+// an acquire goes on counting after the grant. The requests of a renewal are the increase of that
+// counter during the renewal.
 type requestCounter struct {
+	// The embedded integer is the number of requests so far.
 	atomic.Int32
-	health  *serverHealth
-	from    time.Duration // when the call began
-	refused atomic.Bool   // the store refused one of them permanently
-	inDoubt atomic.Bool   // a write of the lock's record got no response, nor has any request for it since
-	shared  bool          // the call is a shared acquire
+	// health tells whether a slow server may have inflated the count.
+	health *serverHealth
+	// from is the true time at which the call began.
+	from time.Duration
+	// refused is set if the store has rejected a request with lock.ErrRefused, which a retry does
+	// not cure.
+	refused atomic.Bool
+	// inDoubt is set while the lock cannot know whether its write of the lock's record was applied:
+	// the write got no response, and no later request has shown the state of the record.
+	inDoubt atomic.Bool
+	// shared reports that the call is an acquire in shared mode.
+	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// answered is the last CompareAndSwap that got a response. No other on that revision can be
-	// applied afterwards, such as a copy that was still in flight.
+	// answered is the key and the expected revision of the last CompareAndSwap that succeeded or
+	// conflicted, or nil. In either case that revision is gone, so no other write that expects it
+	// can be applied. A copy of the request that gets no response therefore leaves nothing in
+	// doubt.
 	answered atomic.Pointer[version]
 }
 
-// version is a revision of a key.
+// A version identifies one revision of one key.
 type version struct {
 	key      string
 	revision lock.Revision
 }
 
+// requestCounterKey is the context key for a *requestCounter.
 type requestCounterKey struct{}
 
+// countRequests returns a new counter for a call that begins now, and a context that carries the
+// counter. The caller must pass that context to the lock.
 func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *requestCounter) {
 	n := &requestCounter{health: a, from: a.now()}
 	return n.attach(ctx), n
 }
 
-// sent returns the number of requests of the call. If a slow server may have inflated it, sent returns
-// 0, which the checkers ignore.
+// sent returns the number of requests that the call has sent. If a slow server may have caused
+// extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
 func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
 
-// since is like sent, for an operation that began at from, when before requests had been sent.
+// since is like sent, but for a later operation that uses the same counter, such as a renewal. The
+// arguments are the true time at which that operation began, and the value that the counter had
+// then.
 func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	if !n.health.healthySince(from) {
 		return 0
@@ -52,39 +75,51 @@ func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	return n.Load() - before
 }
 
-// serverHealth tracks since when a real server has responded to every request. On a slow server,
-// requests time out without any fault, and their effects can disturb all clients for up to a lease. In
-// the simulator, only faults delay responses.
+// A serverHealth tracks since when a real server has responded to every request. On a slow server,
+// requests time out even without a fault, and the lock repeats them. A write that timed out may
+// also be applied late, and then disturb all clients for up to one ttl. Request counts from such a
+// time say nothing about the lock.
+//
+// The simulator needs no such tracking, because only faults delay its responses.
 type serverHealth struct {
-	now   func() time.Duration
-	lease time.Duration // 0 in the simulator
-	from  atomic.Int64  // when the last unanswered request can no longer have an effect
+	// now returns the true time.
+	now func() time.Duration
+	// lease is the ttl of the run. It is 0 in the simulator, which turns the tracking off.
+	lease time.Duration
+	// from is the true time, in nanoseconds, from which the server counts as healthy: one ttl after
+	// the latest request that ended without a response.
+	from atomic.Int64
 }
 
+// healthySince reports whether the server has counted as healthy ever since the given true time.
 func (a *serverHealth) healthySince(from time.Duration) bool { return int64(from) >= a.from.Load() }
 
-// observe records the result of a request.
+// observe notes the result of a request. If the server did not respond, it counts as unhealthy for
+// one ttl from now.
 func (a *serverHealth) observe(err error) {
 	if a.lease == 0 || isAnswer(err) || errors.Is(err, lock.ErrRefused) {
 		return
 	}
 	until := int64(a.now() + a.lease)
+	// Raise a.from to until, unless another goroutine has raised it further.
 	for known := a.from.Load(); known < until && !a.from.CompareAndSwap(known, until); known = a.from.Load() {
 	}
 }
 
+// attach returns a context whose requests are counted by n.
 func (n *requestCounter) attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, requestCounterKey{}, n)
 }
 
-// countingStore counts its requests. A Wait does not count.
+// A countingStore wraps a client's store, and counts each request in the requestCounter of the
+// request's context. A Wait is not counted, because it only waits for a change.
 type countingStore struct {
 	subjects.RawStore
 	health *serverHealth
 }
 
-// count counts a request that is about to be sent, and returns the counter for its result. That is
-// nil if ctx has none.
+// count counts a request that is about to be sent. It returns the counter of ctx, which the caller
+// passes to observe with the result. If ctx has no counter, count returns nil.
 func (s countingStore) count(ctx context.Context) *requestCounter {
 	n := counterOf(ctx)
 	if n != nil {
@@ -93,10 +128,12 @@ func (s countingStore) count(ctx context.Context) *requestCounter {
 	return n
 }
 
-// observe records the result of a counted request.
+// observe notes the result of a request for key. n is the request's counter, and may be nil.
 //
-// An answer about a waiter's ticket or another reader's key says nothing about a write of the lock's record. But a
-// reader holds the lock only through its own key, so it can settle such a write by deleting that key.
+// A response that shows the state of the lock's record ends any doubt about an earlier write. A
+// response about an auxiliary key, such as a waiter's ticket or a reader's key, normally does not,
+// because it says nothing about the record. The exception is a shared acquire: a reader holds the
+// lock only through its own key, so it can settle a doubtful write by deleting that key.
 func (s countingStore) observe(n *requestCounter, key string, err error) {
 	s.health.observe(err)
 	n.observe(err)
@@ -105,19 +142,22 @@ func (s countingStore) observe(n *requestCounter, key string, err error) {
 	}
 }
 
+// counterOf returns the counter that ctx carries, or nil.
 func counterOf(ctx context.Context) *requestCounter {
 	n, _ := ctx.Value(requestCounterKey{}).(*requestCounter)
 	return n
 }
 
-// observe records the result of a request or a Wait. n may be nil.
+// observe sets n.refused if err, the result of a request or a Wait, is a refusal by the store. n
+// may be nil.
 func (n *requestCounter) observe(err error) {
 	if n != nil && err != nil && errors.Is(err, lock.ErrRefused) {
 		n.refused.Store(true)
 	}
 }
 
-// observeWrite records whether a write is in doubt. n may be nil.
+// observeWrite sets n.inDoubt if err, the result of a write, leaves open whether the write was
+// applied. n may be nil.
 func (n *requestCounter) observeWrite(err error) {
 	if n != nil && err != nil && !lock.Definite(err) {
 		n.inDoubt.Store(true)
@@ -154,9 +194,13 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	}
 	rev, err := s.RawStore.CompareAndSwap(ctx, key, old, value)
 	s.observe(n, key, err)
-	if n == nil || lock.IsAuxiliary(key) { // such a write alone grants nothing
+	// A write of an auxiliary key, such as a waiter's ticket, does not grant the lock by itself, so
+	// it does not matter here whether the write was applied.
+	if n == nil || lock.IsAuxiliary(key) {
 		return rev, err
 	}
+	// A write without a response is in doubt, unless another write that expected the same revision
+	// has been answered; see requestCounter.answered.
 	if err == nil || errors.Is(err, lock.ErrConflict) {
 		n.answered.Store(&version{key, old})
 	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {
@@ -182,8 +226,11 @@ func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.
 	return rev, err
 }
 
-// PutIf implements subjects.ConditionalStore if the wrapped store does.
-func (s countingStore) PutIf(ctx context.Context, key string, value []byte, holds func(current []byte) bool) (lock.Revision, error) {
+// PutIf implements subjects.ConditionalStore. It fails if the wrapped store does not implement that
+// interface.
+func (s countingStore) PutIf(
+	ctx context.Context, key string, value []byte, holds func(current []byte) bool,
+) (lock.Revision, error) {
 	n := s.count(ctx)
 	rev, err := subjects.PutIf(ctx, s.RawStore, key, value, holds)
 	s.observe(n, key, err)
@@ -199,14 +246,16 @@ func (s countingStore) Remove(ctx context.Context, key string) error {
 	return err
 }
 
-// Wait implements lock.Watcher, as the stores of both worlds do. Capabilities says whether it works.
+// Wait implements lock.Watcher. The type assertion cannot fail, because both the simulated and the
+// live store have a Wait method. Capabilities says whether the backend supports it.
 func (s countingStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	rec, err := s.RawStore.(lock.Watcher).Wait(ctx, key, after)
 	counterOf(ctx).observe(err)
 	return rec, err
 }
 
-// isAnswer reports whether a request with the result err has shown the state of its record.
+// isAnswer reports whether a request with the result err has told the client something about the
+// state of its key: the request succeeded, the key has another revision, or the key does not exist.
 func isAnswer(err error) bool {
 	return err == nil || errors.Is(err, lock.ErrConflict) || errors.Is(err, lock.ErrNotFound)
 }

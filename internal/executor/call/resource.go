@@ -6,22 +6,33 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// resource is what the locks protect. Its methods are called at the instant an access arrives.
+// A resource stands for whatever the locks protect, such as a database. It has two counters for
+// each lock. A holder reads them, and later writes back each value plus one. If two clients hold a
+// lock at once, an increment can get lost, which the checker sees in the history.
+//
+// The methods of a resource are called at the instant at which an access arrives, and record the
+// access at that time.
 type resource struct {
 	mu       sync.Mutex
 	rec      *recorder
-	counters map[string]counters // by lock
+	counters map[string]counters // by the name of the lock
 }
 
-// counters are what one lock protects: a counter that compares fencing tokens, and one that does not.
+// counters is the state that one lock protects.
 type counters struct {
-	unfenced, fenced int64
-	// token is the greatest that the fenced counter has seen. It rejects smaller ones, for reads too: otherwise an
-	// old holder could write between the read and the write of a new one.
+	// unfenced accepts every access, so it relies on the lock alone.
+	unfenced int64
+	// fenced rejects an access whose fencing token is less than token.
+	fenced int64
+	// token is the greatest fencing token that any read has carried. Reads raise it, and not only
+	// writes, because otherwise a former holder could still write between the read and the write of
+	// the new holder.
 	token uint64
 }
 
-// read reads both counters for the grant in e, and returns them.
+// read reads the counters of a lock, records the reads, and returns the counters. e is the template
+// event of the reader's grant. A read of the fenced counter is recorded only if the grant has a
+// fencing token, and is recorded as rejected if the resource has seen a greater token.
 func (r *resource) read(e history.Event) counters {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -36,7 +47,8 @@ func (r *resource) read(e history.Event) counters {
 	return now
 }
 
-// write writes each counter with the value that was read, plus one. After a rejected read there is no fenced write.
+// write sets each counter to its value in read plus one, and records the writes. e is the template
+// event of the writer's grant, and read is the result of that holder's last read.
 func (r *resource) write(e history.Event, read counters) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,6 +56,8 @@ func (r *resource) write(e history.Event, read counters) {
 	now.unfenced = read.unfenced + 1
 	e.Op = history.OpWrite
 	r.record(e, false, now.unfenced, true)
+	// The holder writes the fenced counter only if its read of that counter was accepted. The write
+	// is rejected if a holder with a greater token has read the counter since.
 	if e.Token != 0 && e.Token == read.token {
 		accepted := e.Token == now.token
 		if accepted {
@@ -54,8 +68,11 @@ func (r *resource) write(e history.Event, read counters) {
 	r.counters[e.Lock] = now
 }
 
+// record adds one access to the history. fenced says which of the two counters was accessed.
 func (r *resource) record(e history.Event, fenced bool, value int64, accepted bool) {
-	e.Phase, e.Fenced, e.Value = history.OK, fenced, value
+	e.Phase = history.OK
+	e.Fenced = fenced
+	e.Value = value
 	if !accepted {
 		e.Phase = history.Fail
 	}

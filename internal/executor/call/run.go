@@ -8,28 +8,43 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// A Run is what the clients of one world share. It is safe for concurrent use.
+// A Run has what all the clients of one world share: the history, the settings, and the resource
+// that the locks protect. Its methods are safe for concurrent use.
 type Run struct {
 	*recorder
 	scenario scenario.Scenario
 	subject  subjects.Subject
+	// promises is what the subject promises with the scenario's settings.
 	promises history.Promises
-	fail     func(error)
+	// fail ends the run early, because the subject cannot be tested.
+	fail func(error)
+	// resource is what holders read and write under the lock.
 	resource *resource
-	health   serverHealth
-	// Oracle has the results of the checks that a simulated subject makes itself.
+	// health tracks whether a real server has been responding to all requests.
+	health serverHealth
+	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
+	// needs no mutex, because the simulator runs one goroutine at a time.
 	Oracle OracleChecks
 }
 
-// OracleChecks counts the calls of subjects.Oracle.Check, and describes the first that failed.
+// OracleChecks sums up the assertions that a subject has made through subjects.Oracle.Check. A
+// subject uses them to test claims of its API that a history does not show.
 type OracleChecks struct {
-	Checked, Failed int
-	At              time.Duration
-	Client          int
-	Detail          string
+	// Checked is the number of assertions that were made.
+	Checked int
+	// Failed is the number of assertions that failed. If it is 0, the fields below are zero too.
+	Failed int
+	// At is the true time of the first failure.
+	At time.Duration
+	// Client is the index of the client that made the first failed assertion.
+	Client int
+	// Detail is the message of the first failed assertion.
+	Detail string
 }
 
-// NewRun returns a Run that reads the true time from now, and calls fail if the subject cannot be tested.
+// NewRun returns a Run with an empty history. The function now must return the true time. The Run
+// calls fail if it turns out that the subject cannot be tested, for example because its process has
+// exited.
 func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration, fail func(error)) *Run {
 	r := &Run{scenario: s, subject: subject, promises: s.Promises(subject), fail: fail, recorder: &recorder{now: now}}
 	r.resource = &resource{rec: r.recorder, counters: map[string]counters{}}
@@ -43,8 +58,9 @@ func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Durat
 // Promises returns what the subject promises with the settings of the run.
 func (r *Run) Promises() history.Promises { return r.promises }
 
-// Note adds an event to the history, at the current time unless it has one. An event that occurs only in probes
-// is left out of other runs.
+// Note adds e to the history. If e.At is 0, the event gets the current time. Unless the run is a
+// probe, Note drops the events that matter only to the verdict of a probe (see history.Op.OfProbe).
+// Events of faults are always kept.
 func (r *Run) Note(e history.Event) {
 	switch {
 	case e.Op.OfProbe() && e.Op != history.OpFault && r.scenario.Probe == nil:

@@ -9,12 +9,18 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Start opens the subject's lock on a machine. It fails if the subject refuses the settings.
+// Start returns a new Client that runs on the machine m, and opens the subject's locker for it.
+// Start fails if the locker cannot be opened, for example because the subject rejects the settings.
 func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	env := m.Env()
 	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subjects.Lease]*Grant{}}
-	c.env.Observe, c.env.Store = c, countingStore{env.Store, &r.health}
+
+	// Connect the subject's environment to the history, so that its renewals are recorded and its
+	// requests are counted.
+	c.env.Observe = c
+	c.env.Store = countingStore{env.Store, &r.health}
 	c.env.Fail = func(err error) {
+		// An error after a crash is a consequence of the crash, and must not end the run.
 		if !c.Crashed() {
 			r.fail(fmt.Errorf("client %s: %w", env.Owner, err))
 		}
@@ -26,19 +32,25 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	return c, err
 }
 
-// oracle implements subjects.Oracle for one incarnation of a client.
+// An oracle implements subjects.Oracle for one Client in the simulator. It lets the subject see the
+// true state of the simulated world, and compare that state with what the subject's own API
+// reports.
 type oracle struct {
 	c *Client
 	w *sim.World
 }
 
+// Record returns the value that the simulated store has for key, or nil. It sends no request.
 func (o oracle) Record(key string) []byte {
 	rec, _ := o.w.Peek(key)
 	return rec.Value
 }
 
+// Wall returns the time that the client's wall clock would show if that clock were exact.
 func (o oracle) Wall() time.Duration { return sim.Epoch + o.w.Now() }
 
+// Check counts one assertion of the subject in Run.Oracle, and keeps the message if the assertion
+// is the first to fail. It ignores the assertions of a client that has crashed.
 func (o oracle) Check(ok bool, format string, args ...any) {
 	k := &o.c.run.Oracle
 	if o.c.Crashed() {
@@ -50,6 +62,8 @@ func (o oracle) Check(ok bool, format string, args ...any) {
 	}
 	k.Failed++
 	if k.Failed == 1 {
-		k.At, k.Client, k.Detail = o.w.Now(), o.c.index, fmt.Sprintf(format, args...)
+		k.At = o.w.Now()
+		k.Client = o.c.index
+		k.Detail = fmt.Sprintf(format, args...)
 	}
 }

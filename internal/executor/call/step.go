@@ -7,32 +7,49 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// A Step is one call of a client.
+// A Step describes one call that a client makes. Thread.Do performs it. Fields that do not apply to
+// the call are left zero.
 type Step struct {
 	// Op says which call it is:
 	//
-	//	OpAcquire, OpInspect  acquire Lock, or look up its holder
-	//	OpRelease, OpRepeat   release Grant with any inner lease, or repeat a release that failed
-	//	OpExpire              let Grant expire without a release
-	//	OpExtend, OpAsk       renew Grant manually, or query its validity
-	//	OpReenter, OpLeave    acquire the lock of Grant again, or release that inner lease
-	//	OpDowngrade           turn Grant into a shared one
-	//	OpRead, OpWrite       access the resource that Grant protects
-	//	OpLoad, OpStore       access the data that is stored with the lock of Grant
-	//	OpClose, OpCrash      close the client and open another, or end its process
-	Op    history.Op
-	Lock  string
+	//	OpAcquire    acquire Lock
+	//	OpInspect    look up the holder of Lock
+	//	OpRelease    release Grant, after its inner lease if it has one
+	//	OpRepeat     repeat a release of Grant that has failed
+	//	OpExpire     leave Grant to expire, without a release
+	//	OpExtend     renew Grant by an explicit call
+	//	OpAsk        ask whether Grant is still valid
+	//	OpReenter    acquire the lock of Grant a second time, which gives an inner lease
+	//	OpLeave      release that inner lease
+	//	OpDowngrade  turn the exclusive Grant into a shared grant
+	//	OpRead       read the resource that Grant protects
+	//	OpWrite      write that resource
+	//	OpLoad       read the data that is stored with the lock of Grant
+	//	OpStore      set that data
+	//	OpClose      close the client's locker, and open a new one
+	//	OpCrash      end the client's process
+	Op history.Op
+	// Lock is the name of the lock, for OpAcquire and OpInspect.
+	Lock string
+	// Grant is the grant on which the call is made.
 	Grant *Grant
-	// Options are those of an acquire. A reentry uses Shared, and a downgrade NoRenewal.
+	// Options are the options of an acquire. OpReenter also uses the option Shared, and OpDowngrade
+	// uses NoRenewal.
 	subjects.Options
-	// GiveUpAfter, if positive, cancels an acquire without a wait limit after that time on the client's clock.
+	// GiveUpAfter, if positive, makes the caller cancel an acquire after this time on the client's
+	// clock. It is ignored if Options.WaitLimit is set.
 	GiveUpAfter time.Duration
-	// GiveUpAtWrite ends that time early, while the first write of the lock's record is on its way.
+	// GiveUpAtWrite makes the caller give up before GiveUpAfter has passed, as soon as the acquire
+	// sends its first write of the lock's record. This tests whether the lock undoes a write that
+	// is still on its way.
 	GiveUpAtWrite bool
-	// Body, if set, makes an acquire use the lock's Do method, which runs Body and then releases the lock.
+	// Body, if set, makes an acquire use the locker's Do method (subjects.Doer), which acquires the
+	// lock, runs Body, and releases the lock.
 	Body func(*Grant)
-	// Downtime is how long the process is down after a crash, or after a close with which its role ends.
+	// Downtime is how long the client stays down before it restarts. It applies to OpCrash, and to
+	// OpClose if the client exits after a close (subjects.Role.ExitAfterClose).
 	Downtime time.Duration
-	// Began, if set, is called when an acquire or a call on Grant begins. Any goroutine may then cancel the call.
+	// Began, if set, is called when an acquire or a call on Grant begins. It receives a function
+	// that cancels the call, and that any goroutine may use.
 	Began func(cancel func())
 }
