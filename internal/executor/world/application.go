@@ -1,5 +1,8 @@
 package world
 
+// This file adapts the live world to a subject that is an application: an unmodified executable, of
+// which each client runs one copy, called a replica.
+
 import (
 	"runtime"
 	"slices"
@@ -11,15 +14,22 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// A Host is the Machine of an application's replica. Its client is a supervisor: a crash kills only the program,
-// and the client starts the next one, with the same addresses.
+// A Host is the Machine on which a replica of an application runs.
+//
+// The Client on a Host is a supervisor, which starts the replica's process with Start. A crash
+// fault kills only that process. The Host and its Client go on, so the next process that the Client
+// starts connects to the same addresses.
 type Host interface {
 	Machine
-	// Start is like live.StartProgram. The client's faults reach the program until the next one starts.
+	// Start starts a process of the replica, with exactly the environment env, and calls onLine for
+	// each line of its output; see live.StartProgram. The faults of this client act on the process
+	// until Start is called again.
 	Start(command, env []string, onLine func(string)) (*live.Process, error)
-	// Connected reports whether a program has connected to the client's proxy.
+	// Connected reports whether any process of the replica has connected to one of the client's
+	// proxies.
 	Connected() bool
-	// Direct is like Env().Server, without the proxies.
+	// Direct is like Env().Server, but has the addresses of the server itself instead of those of
+	// the proxies. No network fault affects a connection to these addresses.
 	Direct() subjects.Server
 }
 
@@ -33,14 +43,17 @@ func (in *incarnation) Start(command, env []string, onLine func(string)) (*live.
 		}
 		env = slices.Concat(env, clockEnv)
 	}
-	p.mu.Lock() // the program's first request may fire a fault
+	// Take the mutex before the process starts. The first request of the process may fire a fault,
+	// and the fault must wait until p.process has been set.
+	p.mu.Lock()
 	defer p.mu.Unlock()
 	process, err := in.slot.files.StartProgram(command, env, onLine)
 	if err != nil {
 		return nil, err
 	}
 	in.slot.run.stalls.Watch(process)
-	in.process, p.process = process, process
+	in.process = process
+	p.process = process
 	p.stopIfPaused()
 	return process, nil
 }
@@ -54,13 +67,17 @@ func (in *incarnation) Connected() bool {
 func (in *incarnation) Direct() subjects.Server {
 	s := in.slot
 	return subjects.Server{
-		Addresses: backend.Addresses(s.run.server.instance, s.index), Directory: s.run.directory,
-		Namespace: s.run.server.namespace, Credentials: s.access,
+		Addresses:   backend.Addresses(s.run.server.instance, s.index),
+		Directory:   s.run.directory,
+		Namespace:   s.run.server.namespace,
+		Credentials: s.access,
 	}
 }
 
-// replicaTarget is like target, for a Host.
+// replicaTarget returns the parts of an application's client into which faults can be injected. The
+// faults that end a process send it a signal, and leave the incarnation running.
 func (s *slot) replicaTarget() live.Client {
+	// signal returns a function that applies send to the replica's latest process, if there is one.
 	signal := func(send func(*live.Process)) func() {
 		return func() {
 			if process := s.program.ownProcess(); process != nil {
@@ -68,10 +85,18 @@ func (s *slot) replicaTarget() live.Client {
 			}
 		}
 	}
-	c := live.Client{Proxies: s.proxies, Files: s.files, Clock: &s.program, Terminate: signal((*live.Process).Terminate), Restart: func() {}}
-	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() }) // checkReplica has ruled out its error
+	c := live.Client{
+		Proxies:   s.proxies,
+		Files:     s.files,
+		Clock:     &s.program,
+		Terminate: signal((*live.Process).Terminate),
+		Restart:   func() {}, // the supervisor starts the next process, not the world
+	}
+	// Orphan fails only on systems other than Linux, where checkReplica refuses this fault.
+	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() })
 	c.Crash = func() {
-		s.current.client.Crash() // the machine never changes
+		// Reading s.current needs no mutex, because the incarnation of a replica is never replaced.
+		s.current.client.Crash()
 		signal((*live.Process).Kill)()
 	}
 	if live.CanStop {
@@ -80,7 +105,7 @@ func (s *slot) replicaTarget() live.Client {
 	return c
 }
 
-// checkReplica returns an error if f cannot reach an application's program.
+// checkReplica returns an error if the fault f cannot be injected into the process of a replica.
 func (p *programState) checkReplica(f fault.Fault) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,6 +115,8 @@ func (p *programState) checkReplica(f fault.Fault) error {
 	case f.Effect == fault.ClockRate:
 		return fault.UnsupportedError("only the wall clock of an application can be set")
 	case f.Impact() == fault.Skews && p.wall != nil && p.process != nil:
+		// A fault of the wall clock works only if the running process reads the time through
+		// libfaketime.
 		return p.wall.Reaches(p.process.PID())
 	}
 	return nil

@@ -1,5 +1,8 @@
 package world
 
+// This file turns a command line into a subject, by starting the program and asking it to describe
+// its lock.
+
 import (
 	"cmp"
 	"context"
@@ -17,14 +20,21 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
-// Command returns a subject for a program that speaks the subject protocol (docs/reference/subject-protocol.md).
-// It starts the program to get its name, capabilities and promises.
+// Command returns a subject with the given name for a program that speaks the subject protocol
+// (docs/reference/subject-protocol.md). command is the executable and its arguments.
+//
+// Command starts the program once to get its description, which includes its capabilities. The
+// subject starts the program again when it is first asked for its promises under some lease
+// settings, and when it is first asked whether its wall clock can be set.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
 	first, err := describeProgram(ctx, command, defaults, nil, nil)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
+	// The promises depend on the lease settings, so they are fetched for each value of the
+	// settings, and cached in known. Subject.Promises cannot return an error, so the first error is
+	// kept in failed, and Program.DescribeErr reports it. mu guards both variables.
 	var mu sync.Mutex
 	var failed error
 	known := map[subjects.Settings]history.Promises{}
@@ -35,7 +45,8 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		if !ok {
 			d, err := describeProgram(context.WithoutCancel(ctx), command, s, nil, nil)
 			failed = cmp.Or(failed, err)
-			p, known[s] = d.Promises, d.Promises
+			p = d.Promises
+			known[s] = p
 		}
 		return p
 	}
@@ -45,20 +56,25 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		return failed
 	}
 	s := first.Subject(name)
-	s.RealServer, s.Promises = true, promises
+	s.RealServer = true
+	s.Promises = promises
 	s.Program = &subjects.Program{Command: command, Can: first.Can, DescribeErr: describeErr}
-	s.Program.WallClockErr = sync.OnceValue(func() error { return verifyClock(context.WithoutCancel(ctx), command, defaults) })
+	s.Program.WallClockErr = sync.OnceValue(func() error {
+		return verifyClock(context.WithoutCancel(ctx), command, defaults)
+	})
 	return s, nil
 }
 
-// describeTimeout bounds the wait for a description, even if the program is starved of CPU time
-// throughout.
+// describeTimeout is the longest time that describeProgram waits for a program's description. It
+// applies even if the host starves the program of CPU time throughout.
 const describeTimeout = 2 * time.Minute
 
-// inspectedProcess is a process that is inspected before it is closed.
+// An inspectedProcess is a program.Transport that calls a function just before it closes its
+// process, so that the function can examine the process while it is still running.
 type inspectedProcess struct {
 	*stall.Process
-	inspect func(pid int) // may be nil
+	// inspect is called with the ID of the process. It may be nil.
+	inspect func(pid int)
 }
 
 // Close implements program.Transport.
@@ -69,9 +85,12 @@ func (p inspectedProcess) Close() {
 	p.Process.Close()
 }
 
-// describeProgram starts a program with the additional variables env, and gets its description. If
-// inspect is not nil, it is called before the program is told to exit.
-func describeProgram(ctx context.Context, command []string, s subjects.Settings, env []string, inspect func(pid int)) (program.Description, error) {
+// describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
+// exit. env has additional environment variables. If inspect is not nil, it is called with the ID
+// of the process before the program is told to exit.
+func describeProgram(
+	ctx context.Context, command []string, s subjects.Settings, env []string, inspect func(pid int),
+) (program.Description, error) {
 	p, err := live.StartProcess(command, env...)
 	if err != nil {
 		return program.Description{}, err
@@ -85,8 +104,12 @@ func describeProgram(ctx context.Context, command []string, s subjects.Settings,
 	return program.Describe(ctx, rt, inspectedProcess{stalls.Watch(p), inspect}, s)
 }
 
-// verifyClock starts a program once with an offset wall clock, and returns nil if that took effect. If the
-// program reports its time, that decides. Otherwise its processes are inspected.
+// verifyClock returns nil if libfaketime can offset the wall clock of a program, and otherwise an
+// error that says why not. To find out, it starts the program once with an offset clock.
+//
+// If the program's description includes a reading of its wall clock, that reading must show the
+// offset. If there is no reading, verifyClock relies on inspecting the program's processes with
+// faketime.Clock.Reaches.
 func verifyClock(ctx context.Context, command []string, s subjects.Settings) (err error) {
 	clock, err := faketime.New()
 	if err != nil {
@@ -107,5 +130,6 @@ func verifyClock(ctx context.Context, command []string, s subjects.Settings) (er
 	case faketime.Shows(d.Wall, faketime.TrialOffset, from, time.Now()):
 		return nil
 	}
-	return cmp.Or(inspectErr, faketime.Unsupportedf("wall_ns in the program's description ignores libfaketime; it must be the wall clock, read on this host"))
+	return cmp.Or(inspectErr, faketime.Unsupportedf(
+		"wall_ns in the program's description ignores libfaketime; it must be the wall clock, read on this host"))
 }

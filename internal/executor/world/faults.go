@@ -1,5 +1,8 @@
 package world
 
+// This file works out which faults can be injected into a subject on a real backend, before the
+// backend is opened.
+
 import (
 	"cmp"
 	"slices"
@@ -12,14 +15,18 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// LiveKinds is like fault.ParseEffects for a subject on a real backend: "all" and the groups select the faults that can be
-// injected there. omitted has the others that they stand for.
+// LiveKinds parses faults, a value of the flag --faults, for a subject on the real backend k.
+//
+// The word "all" and the name of a group of faults select only the kinds that can be injected
+// there. omitted lists the other kinds that those words stand for, so that a report can say what
+// was not tested. A kind that faults names explicitly is always in kinds.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	lacks, err := Lacks(k, subject)
 	if err != nil {
 		return nil, nil, err
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
+		// Check needs a whole fault, and fault.Forms gives an example of each kind.
 		return lacks.Check(fault.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
 	kinds, err = fault.ParseEffects(faults, injectable)
@@ -30,10 +37,17 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
-// Lacks returns what a subject lacks for faults on a backend, as far as that is known before it is opened.
+// Lacks returns the parts that some faults need and that a run of the subject on backend k does not
+// have, such as a proxy or a server that can be restarted. The result has only what is known before
+// the backend is opened, so a fault that passes its Check may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
-	direct, own := !slices.Contains(listed, fault.Partition), External(subject)
+	// A backend that offers no partitions has no network, so its clients reach it directly, without
+	// a proxy.
+	direct := !slices.Contains(listed, fault.Partition)
+	// An external subject makes its own requests, instead of calling a Store of ours.
+	own := External(subject)
+	// Without a proxy, requests can be intercepted only by tracing the subject's file calls.
 	unseen := direct && !traceable(subject)
 	return live.Lacks{
 		live.Proxies:        direct,
@@ -49,13 +63,15 @@ func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	}, err
 }
 
-// traceable reports whether the file calls of a subject can be traced on this host.
+// traceable reports whether the system calls that a subject makes on files can be traced on this
+// host. Only a child process can be traced.
 func traceable(s subjects.Subject) bool {
 	return (s.Program != nil || s.Application != nil) && filecall.Available() == nil
 }
 
-// tracesFiles reports whether the requests of the run are the calls on its directory. Tracing slows a program down,
-// so a benchmark or a random run does without, unless its faults need it.
+// tracesFiles reports whether this world traces the system calls that its clients make on their
+// shared directory, and treats them as requests. Tracing slows a program down. So probes always use
+// it if they can, but a benchmark or a random run uses it only if a planned fault acts on requests.
 func (l *Live) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
 	needed := l.Scenario.Probe != nil || slices.ContainsFunc(l.Scenario.Plan, atCalls)

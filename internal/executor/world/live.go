@@ -20,36 +20,51 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Live is the world of a real server. It can be run many times, with the same clients.
+// Live is the world of a real server, in real time. Run may be called many times, and the clients
+// keep running between the calls, so that a series of probes need not start them again.
 type Live struct {
 	Config
-	server    *Server
-	slots     []*slot
-	log       *wire.Log
-	targets   live.Targets
-	directory string // is shared by the clients in place of a server, or empty
-	choices   *live.SyncChooser
-	started   time.Time
-	stalls    *stall.Monitor
-	// background has the restarts in progress.
+	server *Server
+	// slots has the state of each client, by the client's index.
+	slots []*slot
+	// log is the log of requests. It is nil if the clients' requests cannot be observed.
+	log *wire.Log
+	// targets has the parts of the clients and of the server into which faults are injected.
+	targets live.Targets
+	// directory is the directory that the clients share if the backend has no server, or "".
+	directory string
+	// choices is the source of random choices. It is seeded from the scenario.
+	choices *live.SyncChooser
+	// started is the origin of true time.
+	started time.Time
+	// stalls measures when the host fails to run the executor or a client's process.
+	stalls *stall.Monitor
+	// background has the goroutines that crash and restart clients. Close waits for them.
 	background taskGroup
-	// hosted counts the shared processes that know the address of a proxy.
+	// hosted counts the shared processes (see pool.go) that have hosted a client of this world and
+	// are still alive. Such a process knows the addresses of this world's proxies.
 	hosted sync.WaitGroup
 
-	ctx  context.Context // ends with the run
+	// ctx is canceled by stop, which Fail and Close call.
+	ctx  context.Context
 	stop context.CancelCauseFunc
 }
 
-// NewLive returns a world on the server. If shared is set, its clients share processes with those of other such worlds;
-// the subject must then be a program with protocol.CanHostMany. NewLive fails if a fault of the plan cannot be injected.
+// NewLive returns a world on the server. The clients do not start until Run is called. NewLive
+// fails if a fault of the scenario's plan cannot be injected.
+//
+// If shared is true, the clients run in processes that they share with the clients of other worlds
+// on this server. The subject must then be a program with protocol.CanHostMany.
 func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, err error) {
+	// If a program failed to report its promises, the run would check none of them.
 	for i := range c.Scenario.Clients {
 		if p := c.Subject.ForClient(i).Program; p != nil && p.DescribeErr != nil && p.DescribeErr() != nil {
 			return nil, p.DescribeErr()
 		}
 	}
 	l := &Live{Config: c, server: s, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed))}
-	// Worlds run side by side, and a client that is held up may have locked its whole directory.
+	// Give each world a directory of its own. Worlds run side by side, and a client that a fault
+	// has blocked may hold a lock on its whole directory, which must not block the other worlds.
 	if parent := backend.Directory(s.instance); parent != "" && External(c.Subject) {
 		if l.directory, err = os.MkdirTemp(parent, ""); err != nil {
 			return nil, err
@@ -60,10 +75,15 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.stalls = stall.New(l.started)
 	l.stalls.WatchHost()
+	// Requests can be logged at a proxy, at the Store, or as traced file calls.
 	if s.instance.Address(0) != "" || !External(c.Subject) || l.tracesFiles() {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
-	l.targets = live.Targets{Server: s.instance.Faults().Server(), Classify: c.Classify, CutConnections: len(c.Scenario.Plan) > 0}
+	l.targets = live.Targets{
+		Server:         s.instance.Faults().Server(),
+		Classify:       c.Classify,
+		CutConnections: len(c.Scenario.Plan) > 0,
+	}
 	for i := 0; i < c.Scenario.Clients && err == nil; i++ {
 		err = l.addClient(ctx, uptime, shared)
 	}
@@ -76,7 +96,8 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	return l, nil
 }
 
-// checkPlan returns an error for each effect of the plan that cannot be injected.
+// checkPlan returns an error if the scenario's plan has a fault that cannot be injected. The error
+// names each such kind of fault once.
 func (l *Live) checkPlan() (err error) {
 	refused := map[fault.Effect]bool{}
 	for _, f := range l.Scenario.Plan {
@@ -88,19 +109,25 @@ func (l *Live) checkPlan() (err error) {
 	return err
 }
 
-// addClient creates a client's clock, faults and proxies. uptime is the host's monotonic clock at the start, or 0.
+// addClient adds the slot of the next client, with its clock and its proxies. uptime is the reading
+// of the host's monotonic clock at the creation of the world, or 0 if that clock cannot be read.
 func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool) error {
 	i := len(l.slots)
+	// A new client counts as parked and crashed, so that Run starts it like any parked client.
 	s := &slot{run: l, index: i, faults: live.NewStoreFaults(OwnerName(i), l.choices), parked: true, down: 1}
 	l.slots = append(l.slots, s)
 	if err := l.addProxies(s); err != nil {
 		return err
 	}
+	// Each clock starts at a random reading, to expose a lock that compares the monotonic clocks of
+	// two clients.
 	clock := live.ClockConfig{Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch}
 	if l.Subject.Program != nil {
-		// All programs use the host's monotonic clock, so that the times that they report are comparable.
+		// A program reads the host's clocks. The client's clock must show the same readings, so
+		// that the timestamps that the program reports can be converted to true time.
 		clock = live.ClockConfig{Now: cmp.Or(uptime, clock.Now), Wall: time.Duration(l.started.UnixNano())}
-		s.program.described, s.program.lane.client = l.Subject.ForClient(i).Program, i
+		s.program.described = l.Subject.ForClient(i).Program
+		s.program.lane.client = i
 		s.program.fakeClock = slices.Contains(l.Skewed, i) || skewsWall(l.Scenario.Plan, i)
 	}
 	if l.Subject.Program != nil || l.Subject.Application != nil {
@@ -116,13 +143,20 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 	return nil
 }
 
+// addProxies creates the client's proxies, one for each server, and decides where the client's
+// requests are logged.
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.server.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
+	// The proxies are told the server's protocol only if a fault can fire at many requests
+	// (Fault.Repeats). For the probe of an application, the protocol must also be one in which a
+	// proxy can duplicate a request (Protocol.Repeats). A proxy that has been told such a protocol
+	// reports an error if a connection does not follow it.
 	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
 	}
+	// Log the requests either at the proxies or as calls of the Store, but not at both.
 	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 {
 		config.Log = l.log
 	} else {
@@ -145,21 +179,24 @@ func (l *Live) addProxies(s *slot) error {
 	return nil
 }
 
-// skewsWall reports whether the plan offsets the client's wall clock.
+// skewsWall reports whether the plan has a fault that changes the client's wall clock.
 func skewsWall(plan fault.Plan, client int) bool {
 	return slices.ContainsFunc(plan, func(f fault.Fault) bool {
 		return f.Target == client && (f.Effect == fault.ClockOffset || f.Effect == fault.ClockJump)
 	})
 }
 
-// fetchCredentials gets the credentials with which the client's program connects to the server.
+// fetchCredentials gets the credentials with which the client's program or application connects to
+// the server, and stores them in s.access.
 func (s *slot) fetchCredentials(ctx context.Context) error {
 	connection, err := s.run.server.instance.Connect(ctx, s.index, "")
 	if err != nil {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
-	// These may come from a file, such as a kubeconfig. Throwaway servers use one word for user and password.
+	// Register the secrets for masking, because they may come from a file, such as a kubeconfig,
+	// that the redactor has not seen. A password that equals the user name is not masked: temporary
+	// servers use one ordinary word for both.
 	s.run.server.secrets.Add(s.access.Token)
 	if s.access.Password != s.access.User {
 		s.run.server.secrets.Add(s.access.Password)
@@ -168,10 +205,12 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 	return nil
 }
 
-// target returns the parts of the client that faults act on.
+// target returns the parts of the client into which faults can be injected. Which parts there are
+// depends on the form of the subject.
 func (s *slot) target() live.Client {
 	c := live.Client{Proxies: s.proxies, Store: s.faults, Files: s.files, Crash: func() { s.crash(nil) }}
-	c.Restart = func() { s.run.background.Go(s.restart) } // connecting is slow, and other faults must not wait for it
+	// Restart in the background, because connecting is slow and other faults must not wait for it.
+	c.Restart = func() { s.run.background.Go(s.restart) }
 	switch subject := s.run.Subject; {
 	case subject.Application != nil:
 		return s.replicaTarget()
@@ -180,7 +219,9 @@ func (s *slot) target() live.Client {
 		if live.CanStop {
 			c.Stop, c.Continue = s.program.stop, s.program.resume
 		}
-	case !subject.RealServer: // a library reads the clock of this process
+	// Only a lock that uses a Store reads s.clock. A library reads the clock of this process, which
+	// no fault can change.
+	case !subject.RealServer:
 		c.Clock = s.clock
 	}
 	return c
@@ -199,7 +240,8 @@ func (l *Live) Run(ctx context.Context, main func(context.Context, lock.Runtime)
 	return nil
 }
 
-// ParkVictim ends the process of client 0. The next Run starts a new one.
+// ParkVictim stops client 0, the victim of probes, as a crash would. The client stays down, or
+// "parked", until the next call of Run starts it afresh.
 func (l *Live) ParkVictim() {
 	if s := l.slots[0]; !s.parked {
 		s.parked = true
@@ -207,8 +249,12 @@ func (l *Live) ParkVictim() {
 	}
 }
 
-// PlaceVictim decides in what process client 0 runs a probe with the fault f, which may be zero. It fails if f cannot be
-// injected. A client that is not parked stays where it is.
+// PlaceVictim prepares client 0 for the probe with the given name and the fault f, which is the
+// zero Fault if the probe has none. It returns an error if f cannot be injected.
+//
+// If the client is parked, PlaceVictim selects the kind of process in which it will start. A fault
+// that pauses a process or sets its wall clock needs a process without other clients. If the client
+// is not parked, it stays in its current process.
 func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	s := l.slots[0]
 	p := &s.program
@@ -227,7 +273,8 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	return l.check(f)
 }
 
-// check returns an error if f cannot be injected.
+// check returns an error if f cannot be injected. It adds to live.Targets.Check the limits of
+// programs and applications, whose wall clock cannot always be set, for example.
 func (l *Live) check(f fault.Fault) error {
 	if l.Subject.Program != nil && skewsWall(fault.Plan{f}, f.Target) {
 		return l.slots[f.Target].program.clockError()
@@ -246,6 +293,7 @@ func (l *Live) Inject(f fault.Fault, fired func()) (end func() error, err error)
 	return l.targets.Inject(f, fired)
 }
 
+// errOver is the cause with which Close cancels a world's context. It is not a failure.
 var errOver = errors.New("the run is over")
 
 // Now implements World with the host's monotonic clock.
@@ -254,7 +302,7 @@ func (l *Live) Now() time.Duration { return time.Since(l.started) }
 // Fail implements World.
 func (l *Live) Fail(err error) { l.stop(err) }
 
-// Failed reports whether the run has ended early.
+// Failed reports whether Fail has ended the run early.
 func (l *Live) Failed() bool {
 	return l.ctx.Err() != nil && !errors.Is(context.Cause(l.ctx), errOver)
 }
@@ -268,7 +316,8 @@ func (l *Live) Server() string { return l.Mask(l.server.instance.Describe()) }
 // Mask implements World.
 func (l *Live) Mask(text string) string { return l.server.secrets.String(text) }
 
-// replicaFault returns the fault of an application's probe, or the zero Fault.
+// replicaFault returns the fault of the probe if the subject is an application, and otherwise the
+// zero Fault.
 func (l *Live) replicaFault() fault.Fault {
 	if l.Subject.Application == nil {
 		return fault.Fault{}
@@ -279,15 +328,18 @@ func (l *Live) replicaFault() fault.Fault {
 // Requests implements World.
 func (l *Live) Requests() *wire.Log { return l.log }
 
-// TracesFiles reports whether the requests are the clients' system calls on their shared directory.
+// TracesFiles reports whether the log of requests records the system calls that the clients make on
+// their shared directory, instead of requests to a server.
 func (l *Live) TracesFiles() bool { return l.slots[0].files != nil }
 
 // Facts implements World.
 func (l *Live) Facts() (f Facts) {
 	f.Stalls, f.Lateness = l.stalls.Result()
 	for _, s := range l.slots {
-		counts, sent := s.faults.Counts(), uint64(0)
-		f.StoreOps, f.Indefinite = f.StoreOps+int64(counts.Operations), f.Indefinite+int64(counts.Indefinite)
+		counts := s.faults.Counts()
+		f.StoreOps += int64(counts.Operations)
+		f.Indefinite += int64(counts.Indefinite)
+		sent := uint64(0)
 		for _, p := range s.proxies {
 			sent += p.Counts().Sent
 		}
@@ -305,7 +357,8 @@ func (l *Live) Facts() (f Facts) {
 	return f
 }
 
-// Memory returns how many bytes the process of client 0 uses, or 0 if it has none.
+// Memory returns how many bytes of memory the child process of client 0 uses, or 0 if the client
+// has no child process.
 func (l *Live) Memory() uint64 {
 	if process := l.slots[0].program.ownProcess(); process != nil {
 		return process.Memory()
@@ -313,21 +366,26 @@ func (l *Live) Memory() uint64 {
 	return 0
 }
 
-// Connect opens one more connection to the store, through the proxy of client 0.
+// Connect opens an additional connection to the store, through the proxy of client 0. The caller
+// must close the connection.
 func (l *Live) Connect() (*backend.Connection, error) {
 	return l.server.instance.Connect(l.ctx, 0, l.slots[0].proxyAddress())
 }
 
-// shutdownTimeout is how long the tasks of a live run may take to exit after the run. Taking longer is
-// an error; for example, a request may be ignoring its context.
+// shutdownTimeout is how long Close waits for the goroutines of the clients to exit. A goroutine
+// that takes longer, for example in a request that ignores its context, makes Close return an
+// error.
 const shutdownTimeout = 10 * time.Second
 
-// Close implements World. A shared process may go on connecting to the proxies, so they keep their ports until it has ended.
+// Close implements World. If a goroutine of a client does not exit in time, the error wraps
+// ErrNotStopped.
 func (l *Live) Close() error {
 	l.stop(errOver)
 	l.background.wait()
 	l.stalls.Close()
-	for _, s := range l.slots { // on a busy host, this alone may take longer than the timeout
+	// Kill the replicas of an application before the timeout starts, because on a busy host the
+	// killing alone may take longer than the timeout.
+	for _, s := range l.slots {
 		if process := s.program.ownProcess(); process != nil && l.Subject.Application != nil {
 			process.Kill()
 		}
@@ -337,18 +395,24 @@ func (l *Live) Close() error {
 	var hangs, err error
 	for _, s := range l.slots {
 		hangs = errors.Join(hangs, s.shutdown(ctx))
-		for _, p := range s.proxies { // faults at requests miss a connection that does not follow the protocol
+		// Report a connection that did not follow the server's protocol, because the faults that
+		// were aimed at its requests have missed them.
+		for _, p := range s.proxies {
 			err = cmp.Or(err, p.ProtocolError())
 		}
-		if s.pool == nil { // or the clock is that of a shared process
+		// The wall clock of a shared process belongs to the pool, which closes it.
+		if s.pool == nil {
 			err = errors.Join(err, s.program.closeClock())
 		}
 	}
+	// A shared process outlives this world, and may go on connecting to the proxies. They keep
+	// their ports until every such process has ended, so that the process cannot reach another
+	// listener that has been given the same port.
 	l.server.closing.Go(func() {
 		l.hosted.Wait()
 		for _, s := range l.slots {
 			for _, p := range s.proxies {
-				_ = p.Close() // it cannot fail
+				_ = p.Close() // closing a proxy cannot fail
 			}
 		}
 	})

@@ -1,5 +1,8 @@
 package world
 
+// This file has the methods with which an incarnation, one life of a client in the live world,
+// implements Machine. The type itself is in slot.go.
+
 import (
 	"context"
 	"time"
@@ -12,18 +15,24 @@ import (
 // Env implements Machine.
 func (in *incarnation) Env() subjects.Env {
 	return subjects.Env{
-		Client: in.slot.index, Owner: OwnerName(in.slot.index), Store: in.store, Runtime: in.runtime,
-		Monotonic: in.slot.clock.Monotonic, Wall: in.slot.clock.Wall, Settings: in.slot.run.Scenario.Settings(in.slot.index),
-		Server: in.server,
+		Client:    in.slot.index,
+		Owner:     OwnerName(in.slot.index),
+		Store:     in.store,
+		Runtime:   in.runtime,
+		Monotonic: in.slot.clock.Monotonic,
+		Wall:      in.slot.clock.Wall,
+		Settings:  in.slot.run.Scenario.Settings(in.slot.index),
+		Server:    in.server,
 	}
 }
 
-// Choose implements Machine.
+// Choose implements Machine. Each client has its own streams, so that its choices do not depend on
+// how the host schedules the other clients.
 func (in *incarnation) Choose(stream string, n uint64) uint64 {
 	return in.slot.run.choices.Choose(stream+"/"+OwnerName(in.slot.index), n)
 }
 
-// Access implements Machine. The resource is in this process, so there is no delay.
+// Access implements Machine. The protected resource is in this process, so f runs at once.
 func (in *incarnation) Access(ctx context.Context, f func()) error {
 	if in.runtime.Context().Err() != nil {
 		return live.ErrKilled
@@ -35,11 +44,13 @@ func (in *incarnation) Access(ctx context.Context, f func()) error {
 	return nil
 }
 
-// ReachedAt implements Machine with the clock's own arithmetic.
+// ReachedAt implements Machine. It computes the time from the rates at which the client's clock has
+// run, so the result does not depend on when ReachedAt is called.
 func (in *incarnation) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	clock := in.slot.clock
 	if at, ok = clock.TrueAt(local); !ok {
-		return 0, local <= clock.At(0) // from before the run, or never
+		// Either the clock had passed the reading before the run began, or it never reaches it.
+		return 0, local <= clock.At(0)
 	}
 	return at, at <= now
 }
@@ -50,10 +61,12 @@ func (in *incarnation) TrueAt(local time.Duration) time.Duration {
 	return at
 }
 
-// CertainUntil implements Machine.
+// CertainUntil implements Machine. It returns last, because the state may have changed at any time
+// between the two polls.
 func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { return last }
 
-// Open implements Machine.
+// Open implements Machine. It creates the Locker in this process, in a shared process, or in a new
+// child process, depending on the subject and on whether the world shares processes.
 func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
 	described := in.slot.program.described
 	if described == nil {
@@ -75,22 +88,29 @@ func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if in.killed { // the client crashed meanwhile
+	// If the client crashed while the process was starting, killProgram has missed the process.
+	if in.killed {
 		process.Kill()
 		return c.Locker(), nil
 	}
-	in.process, p.process, p.client = process, process, c
+	in.process = process
+	p.process = process
+	p.client = c
+	// Apply the faults that are already in effect to the new process.
 	p.stopIfPaused()
 	c.SetClock(p.skew)
 	return c.Locker(), nil
 }
 
-// join is like Open, in a shared process.
+// join implements Open for a client that runs in a shared process; see pool.go.
 func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	p.lane.successor = !lane.successor && lane.client == 0 // what a crashed client leaves in its process must not reach the next
+	// Client 0 alternates between two lanes, and so between two processes. A crash does not kill a
+	// shared process, and the state that the crashed incarnation leaves there must not reach the
+	// next incarnation.
+	p.lane.successor = !lane.successor && lane.client == 0
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)
 	if err != nil {
@@ -99,21 +119,32 @@ func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 	c := program.Start(env, s, p.described.Can)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if in.killed { // the client crashed meanwhile
+	// If the client crashed while it was joining, killProgram has missed the seat.
+	if in.killed {
 		s.Close()
 		return c.Locker(), nil
 	}
-	in.seat, p.process, p.client, p.wall, p.earlier = s, s.host.Process.Process, c, s.host.wall, s.earlier
+	in.seat = s
+	p.process = s.host.Process.Process
+	p.client = c
+	p.wall = s.host.wall
+	p.earlier = s.earlier
 	p.stopIfPaused()
 	return c.Locker(), nil
 }
 
-// Watch implements Machine with a goroutine. Running late does no harm: the expiry time is computed, and a loss notice
-// counts from the previous poll, and so shortens the recorded hold by at most one interval.
+// Watch implements Machine with a goroutine that polls at a short interval, and once more when the
+// lock reports the end of the lease.
+//
+// A late poll cannot make a correct lock fail. The time of an expiry is computed from the client's
+// clock, not taken from the poll. After a loss, the hold counts as certain only up to the previous
+// poll, which shortens the recorded hold by at most the time between two polls.
 func (in *incarnation) Watch(l subjects.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
 	every := min(max(in.slot.run.Scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 	if _, remote := l.(subjects.Remote); remote {
-		every = Forever // only a message changes it, and each is followed by a poll
+		// The lease of a program changes only when a message from the program arrives, and each
+		// such message is followed by a poll. Polling at an interval would add nothing.
+		every = Forever
 	}
 	if lost := l.Lost(); poll() {
 		in.runtime.Go(func() {
@@ -125,7 +156,8 @@ func (in *incarnation) Watch(l subjects.Lease, poll func() bool, _ func() (time.
 	return Watch{}
 }
 
-// Crash implements Machine. It does nothing if the process has already crashed.
+// Crash implements Machine. The crash and the restart happen in the background. Crash does nothing
+// if the incarnation has already crashed.
 func (in *incarnation) Crash(downtime time.Duration) {
 	s := in.slot
 	s.run.background.Go(func() {

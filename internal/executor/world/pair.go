@@ -1,5 +1,8 @@
 package world
 
+// This file combines two subjects into one, to test whether two implementations or two versions of
+// a lock exclude each other.
+
 import (
 	"cmp"
 	"errors"
@@ -13,24 +16,44 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
-// Pair returns a subject whose clients alternate between a and b, beginning with a. It has the name of a, and the abilities
-// that both have; [Unshared] lists the others. It fails unless both are programs or neither is. If their contracts or
-// permits differ, its ValidateSettings fails.
+// Pair returns a subject whose even-numbered clients run a, and whose odd-numbered clients run b.
+// The result has the name of a, and only the abilities that both subjects have; [Unshared] lists
+// the abilities that are left out.
+//
+// Pair returns an error if the two subjects cannot share a run, for example because only one of
+// them is a program. Differences in their contracts and promises depend on the lease settings, so
+// the ValidateSettings function of the result reports those.
 func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 	switch {
 	case a.UsesOracle || b.UsesOracle:
-		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a run: one checks the records of all clients", a.Name, b.Name)
+		return subjects.Subject{}, fmt.Errorf(
+			"%s and %s cannot share a run: one checks the records of all clients", a.Name, b.Name)
 	case (a.Program == nil) != (b.Program == nil), a.RealServer != b.RealServer:
-		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a run: both must be programs, or neither", a.Name, b.Name)
+		return subjects.Subject{}, fmt.Errorf(
+			"%s and %s cannot share a run: both must be programs, or neither", a.Name, b.Name)
 	case a.BucketTTL != b.BucketTTL:
-		return subjects.Subject{}, fmt.Errorf("%s and %s cannot share a store: only one needs its keys to expire", a.Name, b.Name)
+		return subjects.Subject{}, fmt.Errorf(
+			"%s and %s cannot share a store: only one needs its keys to expire", a.Name, b.Name)
 	}
 	s := subjects.Subject{
-		Name: a.Name, Members: []subjects.Subject{a, b}, Digest: a.Digest + b.Digest,
-		Contract: a.Contract, RealServer: a.RealServer, BucketTTL: a.BucketTTL,
-		Raw: a.Raw || b.Raw, ValueConditions: a.ValueConditions || b.ValueConditions, Preemptible: a.Preemptible && b.Preemptible,
-		SharedMode: a.SharedMode && b.SharedMode, LossSignal: a.LossSignal && b.LossSignal, Reentrant: a.Reentrant && b.Reentrant,
-		ReadInWrite: a.ReadInWrite && b.ReadInWrite, Downgrades: a.Downgrades && b.Downgrades,
+		Name:       a.Name,
+		Members:    []subjects.Subject{a, b},
+		Digest:     a.Digest + b.Digest,
+		Contract:   a.Contract,
+		RealServer: a.RealServer,
+		BucketTTL:  a.BucketTTL,
+
+		// The store must provide what either subject needs.
+		Raw:             a.Raw || b.Raw,
+		ValueConditions: a.ValueConditions || b.ValueConditions,
+
+		// A run may use only what both subjects support.
+		Preemptible: a.Preemptible && b.Preemptible,
+		SharedMode:  a.SharedMode && b.SharedMode,
+		LossSignal:  a.LossSignal && b.LossSignal,
+		Reentrant:   a.Reentrant && b.Reentrant,
+		ReadInWrite: a.ReadInWrite && b.ReadInWrite,
+		Downgrades:  a.Downgrades && b.Downgrades,
 	}
 	s.Promises = func(set subjects.Settings) history.Promises {
 		return commonPromises(a.PromisesFor(set), b.PromisesFor(set))
@@ -44,15 +67,20 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 	return s, nil
 }
 
-// validatePair returns an error if a subject rejects the settings, or if the two differ in what excuses two holders.
-// A history has one contract, which would accuse one of them or excuse the other.
+// validatePair returns an error if either subject rejects the settings, or if the subjects disagree
+// on when two clients may hold the lock at once. They must have the same contract, the same number
+// of permits and the same FencedOnly promise, because a history is checked against one set of
+// rules. The stricter rules would wrongly blame one subject, and the looser rules would wrongly
+// excuse the other.
 func validatePair(a, b subjects.Subject, set subjects.Settings) (err error) {
 	p, q := a.PromisesFor(set), b.PromisesFor(set)
 	switch {
 	case a.ContractFor(p) != b.ContractFor(q):
-		return fmt.Errorf("it declares %s, but %s declares %s; two subjects must declare the same", a.ContractFor(p), b.Name, b.ContractFor(q))
+		return fmt.Errorf("it declares %s, but %s declares %s; two subjects must declare the same",
+			a.ContractFor(p), b.Name, b.ContractFor(q))
 	case max(1, p.Holders) != max(1, q.Holders):
-		return fmt.Errorf("its number of permits is %d, but that of %s is %d; two subjects must have the same", max(1, p.Holders), b.Name, max(1, q.Holders))
+		return fmt.Errorf("its number of permits is %d, but that of %s is %d; two subjects must have the same",
+			max(1, p.Holders), b.Name, max(1, q.Holders))
 	case p.FencedOnly != q.FencedOnly:
 		return fmt.Errorf("it differs from %s in the promise fenced_only; two subjects must both make it, or neither", b.Name)
 	}
@@ -64,16 +92,24 @@ func validatePair(a, b subjects.Subject, set subjects.Settings) (err error) {
 	return err
 }
 
-// commonPromises returns what two locks promise together. Of different promises only the basic ones remain, since
-// the others qualify each other.
+// commonPromises returns the promises against which a run of two locks is checked. If p and q
+// differ at all, only the basic safety promises remain. The other promises cannot be combined one
+// by one, because some of them weaken or extend others.
 func commonPromises(p, q history.Promises) history.Promises {
 	if p == q {
 		return p
 	}
-	return history.Promises{Holders: p.Holders, FencedOnly: p.FencedOnly, Tokens: p.Tokens && q.Tokens, ShortestLease: min(p.ShortestLease, q.ShortestLease)}
+	return history.Promises{
+		Holders:       p.Holders,
+		FencedOnly:    p.FencedOnly,
+		Tokens:        p.Tokens && q.Tokens,
+		ShortestLease: min(p.ShortestLease, q.ShortestLease),
+	}
 }
 
-// commonProgram returns what can be done with both programs. It has no command.
+// commonProgram returns a Program with the capabilities that both a and b have. Its wall clock can
+// be offset only if the clocks of both can. It has no Command, because each client starts the
+// program of its own member of the pair.
 func commonProgram(a, b *subjects.Program) *subjects.Program {
 	return &subjects.Program{
 		Can: slices.DeleteFunc(slices.Clone(a.Can), func(c protocol.Capability) bool { return !slices.Contains(b.Can, c) }),
@@ -83,8 +119,9 @@ func commonProgram(a, b *subjects.Program) *subjects.Program {
 	}
 }
 
-// Unshared returns a line for each thing that a run of a [Pair] does not test, because its members differ in it.
-// For any other subject it returns nil.
+// Unshared returns a line of text for each ability or set of promises that one member of a [Pair]
+// has but that a run of the pair does not test, because the other member differs. If s is not a
+// pair, Unshared returns nil.
 func Unshared(s subjects.Subject, set subjects.Settings) (lines []string) {
 	for _, m := range s.Members {
 		add := func(differs bool, what string) {

@@ -1,5 +1,8 @@
 package world
 
+// This file lets the clients of many worlds share child processes, which saves starting a process
+// for each client of each probe. It applies only to a program with protocol.CanHostMany.
+
 import (
 	"slices"
 	"sync"
@@ -10,61 +13,85 @@ import (
 	"github.com/lockproof/lockproof/internal/live/stall"
 )
 
-// A pool has the processes that host many clients of a program each.
+// A pool manages the shared processes of one Server. A process takes new clients until it is
+// retired. A retired process is killed when its last client has left.
 type pool struct {
-	mu    sync.Mutex
-	hosts []*sharedProcess // that take new clients
-	// running counts the processes that are being ended.
+	mu sync.Mutex
+	// hosts has the processes that are not retired.
+	hosts []*sharedProcess
+	// running counts the goroutines that are killing retired processes.
 	running sync.WaitGroup
 }
 
-// A lane says which clients may share a process. Rivals for one lock are in different lanes, because a
-// library may keep state for a whole process.
+// A lane determines which clients may share a process: only clients with equal lanes do. Clients
+// that compete for one lock are always in different lanes, because a library may keep state for a
+// whole process, and would then not behave as it does on separate hosts.
 type lane struct {
+	// client is the index of the client in its world.
 	client int
-	// successor is set for the incarnation that follows a crash.
+	// successor is set for the incarnation of client 0 that follows a crash, so that it does not
+	// run in the process in which its predecessor has left state behind.
 	successor bool
-	// alone is set for a client whose process will be paused or have its clock set. It has the process to
-	// itself, and then leaves it to the next.
-	alone, fakeClock bool
-	// probe is the name of what the client is for. It does not select a process.
+	// alone is set if a fault will pause the process or set its wall clock, which would affect
+	// every client in it. A process of such a lane hosts only one client at a time.
+	alone bool
+	// fakeClock is set if the process needs a wall clock that can be set.
+	fakeClock bool
+	// probe is the name of the probe that the client will run. It is only recorded, and is ignored
+	// when lanes are compared.
 	probe string
 }
 
-// sharedProcess is a process of a pool.
+// A sharedProcess is a child process that hosts many clients.
 type sharedProcess struct {
 	*stall.Process
+	// shared carries the messages of all the clients over the process's input and output.
 	shared *live.Shared
 	lane   lane
-	wall   *faketime.Clock // nil unless the wall clock is set from outside
+	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
+	// under libfaketime.
+	wall *faketime.Clock
+	// stalls measures when the host fails to run the process.
 	stalls *stall.Monitor
 
-	// Guarded by pool.mu:
-	seats  int      // that are open
-	served []string // the probe of each client so far
-	runs   []*Live
+	// pool.mu guards the following fields.
+
+	// seats is the number of clients that the process hosts now.
+	seats int
+	// served has the name of the probe of every client that the process has hosted so far.
+	served []string
+	// runs has the worlds to which those clients belonged.
+	runs []*Live
 }
 
-// A process takes no more clients once it has served or grown this much, so that what a library leaks for
-// each one does not pile up. Measuring memory is slow, so that is done for every memoryEvery clients.
+// A process is retired when it has served too many clients or has grown too large, so that whatever
+// a library leaks for each client does not pile up.
 const (
-	maxServed        = 128
+	// maxServed is the number of clients after which a process is retired.
+	maxServed = 128
+	// maxProcessMemory is the memory use, in bytes, above which a process is retired.
 	maxProcessMemory = 400 << 20
-	memoryEvery      = 16
+	// memoryEvery is the number of new clients between two measurements of a process's memory.
+	// Measuring is too slow to do for every client.
+	memoryEvery = 16
 )
 
-// seat is one client of a sharedProcess, as a program.Transport.
+// A seat is the place of one client in a shared process. It implements program.Transport, and so
+// carries the client's messages to and from the process.
 type seat struct {
 	*live.Channel
-	host    *sharedProcess
+	host *sharedProcess
+	// earlier names the probes that the process had served before this client joined.
 	earlier []string
-	leave   func()
+	// leave gives the seat back to the pool. Only its first call has an effect.
+	leave func()
 }
 
-// Stopped reports whether the process is paused or starved.
+// Stopped reports whether the process is paused or starved of CPU time, and so may be unable to
+// respond.
 func (s *seat) Stopped() bool { return s.host.Stopped() }
 
-// Close drops the client. It does nothing if s is nil or closed.
+// Close removes the client from the process. It does nothing if s is nil or already closed.
 func (s *seat) Close() {
 	if s != nil {
 		s.Channel.Close()
@@ -72,12 +99,14 @@ func (s *seat) Close() {
 	}
 }
 
-// join adds a client of l to a process of its lane, which it starts if there is none.
+// join gives a client of the world l a seat in a process of the lane want. It starts a process if
+// no suitable one is running.
 func (p *pool) join(l *Live, want lane) (*seat, error) {
 	probe := want.probe
 	want.probe = ""
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Retire the processes that have failed, and find or start a process for the lane.
 	p.retire(func(h *sharedProcess) bool { return h.shared.Err() != nil })
 	i := slices.IndexFunc(p.hosts, func(h *sharedProcess) bool { return h.lane == want && (!want.alone || h.seats == 0) })
 	if i < 0 {
@@ -85,22 +114,28 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 		if err != nil {
 			return nil, err
 		}
-		i, p.hosts = len(p.hosts), append(p.hosts, h)
+		i = len(p.hosts)
+		p.hosts = append(p.hosts, h)
 	}
 	h := p.hosts[i]
 	s := &seat{Channel: h.shared.Open(), host: h, earlier: slices.Clip(h.served)}
-	h.seats, h.served = h.seats+1, append(h.served, probe)
+	h.seats++
+	h.served = append(h.served, probe)
+	// The world must keep its proxies open for as long as the process lives; see Live.Close.
 	if !slices.Contains(h.runs, l) {
 		l.hosted.Add(1)
 		h.runs = append(h.runs, l)
 	}
+	// Retire the process if it has reached a limit. It still serves the clients that it has.
 	if n := len(h.served); n >= maxServed || n%memoryEvery == 0 && h.Memory() > maxProcessMemory {
 		p.hosts = slices.Delete(p.hosts, i, i+1)
 	}
+	// While the client has its seat, the stalls of the process count as stalls of its world.
 	exclude := l.stalls.Include(h.stalls)
 	s.leave = sync.OnceFunc(func() {
 		exclude()
-		failed := l.Failed() // it may hang
+		// If the run has failed, the process may hang, so it must get no more clients.
+		failed := l.Failed()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		h.seats--
@@ -113,6 +148,7 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 	return s, nil
 }
 
+// start starts a process for the given lane. The caller adds the process to p.hosts.
 func (p *pool) start(l *Live, lane lane) (_ *sharedProcess, err error) {
 	h := &sharedProcess{lane: lane}
 	program := l.Subject.ForClient(lane.client).Program
@@ -129,17 +165,20 @@ func (p *pool) start(l *Live, lane lane) (_ *sharedProcess, err error) {
 		return nil, err
 	}
 	h.stalls = stall.New(time.Now())
-	h.Process, h.shared = h.stalls.Watch(process), live.Share(process)
+	h.Process = h.stalls.Watch(process)
+	h.shared = live.Share(process)
 	return h, nil
 }
 
+// closeClock removes the files of the process's libfaketime clock, if it has such a clock.
 func (h *sharedProcess) closeClock() {
 	if h.wall != nil {
-		_ = h.wall.Close() // it only removes temporary files
+		_ = h.wall.Close() // a failure only leaves temporary files behind
 	}
 }
 
-// retire gives the selected processes no more clients. p.mu must be held.
+// retire removes from p.hosts the processes for which selected returns true, so that they get no
+// more clients, and kills those that have no clients now. p.mu must be held.
 func (p *pool) retire(selected func(*sharedProcess) bool) {
 	p.hosts = slices.DeleteFunc(p.hosts, func(h *sharedProcess) bool {
 		if !selected(h) {
@@ -150,7 +189,8 @@ func (p *pool) retire(selected func(*sharedProcess) bool) {
 	})
 }
 
-// endIfUnused kills a retired process whose last client has gone. p.mu must be held.
+// endIfUnused kills the retired process h in the background, unless h still has clients. p.mu must
+// be held.
 func (p *pool) endIfUnused(h *sharedProcess) {
 	if h.seats > 0 {
 		return
@@ -165,7 +205,7 @@ func (p *pool) endIfUnused(h *sharedProcess) {
 	})
 }
 
-// close ends all processes. They must have no clients.
+// close kills all processes and waits until they have ended. All seats must have been closed.
 func (p *pool) close() {
 	p.mu.Lock()
 	p.retire(func(*sharedProcess) bool { return true })

@@ -1,5 +1,7 @@
 package world
 
+// This file applies pauses and clock faults to a client that runs in a child process.
+
 import (
 	"cmp"
 	"errors"
@@ -16,35 +18,54 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
-// programState tracks the successive processes of a client whose subject is a program. A fault that
-// outlasts one process affects the next one too.
+// A programState tracks the successive child processes of a client whose subject is a program or an
+// application. It also remembers the pauses and the clock faults that are in effect, so that a
+// fault which outlasts one process can be applied to the next.
 type programState struct {
+	// described has the command and the capabilities of the client's program. It is nil if the
+	// subject is not a program.
 	described *subjects.Program
-	// fakeClock is set, before the first launch, if the client will get wall-clock faults. Other
-	// clients run without libfaketime.
+	// fakeClock is set, before the process starts, if a fault may offset the client's wall clock.
+	// The process then runs under libfaketime, unless the program can offset its clock by itself.
+	// Other clients run without libfaketime.
 	fakeClock bool
-	// lane says in which shared process the client's next incarnation runs, if it shares one.
+	// lane selects the shared process in which the client's next incarnation runs; see pool.go. It
+	// has no effect if the client does not share a process.
 	lane lane
 
-	mu      sync.Mutex
-	process *live.Process // the current one, or the last
-	client  *program.Client
-	earlier []string // see Facts.Earlier
-	stops   int
-	stopped []*live.Process // by the present pause; a client that was closed moves to another
-	skew    protocol.ClockSkew
-	wall    *faketime.Clock // nil unless the wall clock is set from outside
-	wallErr error           // the first failure to set it
+	// mu guards the following fields.
+	mu sync.Mutex
+	// process is the client's latest process, which may have exited. It is nil before the first
+	// process starts.
+	process *live.Process
+	// client sends the messages of the subject protocol to that process. It is nil for an
+	// application.
+	client *program.Client
+	// earlier names the probes that the process served before the current probe.
+	earlier []string
+	// stops is the number of pause faults in effect. The client is paused while it is positive.
+	stops int
+	// stopped has the processes that the current pause has stopped. There can be several, because a
+	// client that restarts or reopens its lock during a pause moves to another process.
+	stopped []*live.Process
+	// skew is the sum of the clock faults in effect.
+	skew protocol.ClockSkew
+	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
+	// under libfaketime.
+	wall *faketime.Clock
+	// wallErr is the first error from setting wall. closeClock reports it.
+	wallErr error
 }
 
-// ownProcess returns the client's current process, or nil.
+// ownProcess returns the client's latest process, or nil if none has been started.
 func (p *programState) ownProcess() *live.Process {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.process
 }
 
-// stop stops the client's process until resume.
+// stop begins a pause: it stops the client's process until the matching call of resume. Pauses may
+// overlap.
 func (p *programState) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,7 +73,8 @@ func (p *programState) stop() {
 	p.stopIfPaused()
 }
 
-// stopIfPaused stops the current process during a pause. p.mu must be held.
+// stopIfPaused stops the client's latest process if a pause is in effect and has not stopped that
+// process yet. p.mu must be held.
 func (p *programState) stopIfPaused() {
 	if p.stops > 0 && p.process != nil && !slices.Contains(p.stopped, p.process) {
 		p.process.Stop()
@@ -60,6 +82,7 @@ func (p *programState) stopIfPaused() {
 	}
 }
 
+// resume ends one pause. If no other pause is in effect, the stopped processes continue.
 func (p *programState) resume() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,9 +96,9 @@ func (p *programState) resume() {
 	p.stopped = nil
 }
 
-// clockError returns nil if AddOffset and Jump are known to reach the client's program. Otherwise it
-// returns the reason and the remedy, wrapping errors.ErrUnsupported. The first call for a subject may
-// start its program once more.
+// clockError returns nil if AddOffset is known to change the wall clock of the client's program.
+// Otherwise it returns an error that gives the reason and the remedy, and that wraps
+// errors.ErrUnsupported. The first call for a subject may start the program once more to find out.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
@@ -86,7 +109,9 @@ func (p *programState) clockError() error {
 	return nil
 }
 
-// clockEnv returns the variables that give the client's next process its wall clock, if it needs any.
+// clockEnv returns the environment variables that make the client's next process run under
+// libfaketime. It returns nil if the client needs no settable wall clock, if the program can offset
+// its clock by itself, or if libfaketime does not work for the program.
 func (p *programState) clockEnv() ([]string, error) {
 	if !p.fakeClock || p.described.SetsWallClock() || p.clockError() != nil {
 		return nil, nil
@@ -94,6 +119,8 @@ func (p *programState) clockEnv() ([]string, error) {
 	return p.fakeClockEnv()
 }
 
+// fakeClockEnv returns the environment variables that make a process read the client's libfaketime
+// clock. It creates that clock on the first call, and sets it to the offset that is in effect.
 func (p *programState) fakeClockEnv() ([]string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,7 +134,8 @@ func (p *programState) fakeClockEnv() ([]string, error) {
 	return p.wall.Env(), p.wall.Set(time.Duration(p.skew.Wall))
 }
 
-// closeClock removes the client's wall clock. It returns an error if a fault could not be applied.
+// closeClock removes the client's libfaketime clock, if there is one. Its error includes any
+// earlier failure to apply a fault to that clock.
 func (p *programState) closeClock() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,6 +153,8 @@ func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM
 // AddOffset implements live.ClockFaults.
 func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
 
+// addSkew adds by to the client's clock skew, and passes the sum on to libfaketime and to the
+// program. A program that cannot set its own clock is not sent the sum.
 func (p *programState) addSkew(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,34 +14,49 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A Server is an open backend, on which live worlds are created. They may run side by side.
+// A Server is an open backend, on which [Server.NewLive] creates live worlds. Several worlds may
+// run on one Server at the same time.
 type Server struct {
-	kind      backend.Kind
-	instance  backend.Instance
-	namespace string           // holds the data of the runs
-	secrets   *redact.Redactor // for messages from the server, its client library and the subject
-	pool      pool
-	// closing counts the worlds that wait to close their proxies.
+	kind     backend.Kind
+	instance backend.Instance
+	// namespace names the bucket, table or directory that holds the data of all these worlds.
+	namespace string
+	// secrets masks passwords and tokens in messages from the server, from its client library and
+	// from the subject.
+	secrets *redact.Redactor
+	// pool has the child processes that the clients of several worlds share.
+	pool pool
+	// closing counts the closed worlds that have not closed their proxies yet; see Live.Close.
 	closing sync.WaitGroup
 }
 
-// ErrOpen is wrapped by the error for a backend that could not be opened, as when its server does not start in time.
+// ErrOpen is wrapped by the error of [OpenServer] if the backend could not be opened, for example
+// because its server did not start in time.
 var ErrOpen = errors.New("cannot open backend")
 
-// OpenServer opens the scenario's backend, which must be one of kinds, with a new namespace. The caller must call Close.
+// OpenServer opens the backend that the scenario names, with a new namespace for the data. The name
+// is looked up in kinds with backend.Find. OpenServer returns an error if the subject cannot run on
+// that backend. Otherwise the caller must call Close.
 func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
 	switch {
 	case err != nil:
 		return nil, err
 	case k.NeedsSDK && (!subject.RealServer || k.Open == nil):
-		return nil, fmt.Errorf("subject %s needs the store of backend %s, which is in package testbed/sdk", s.Subject, s.Backend)
+		return nil, fmt.Errorf("subject %s needs the store of backend %s, which is in package testbed/sdk",
+			s.Subject, s.Backend)
 	case k.NoStore && !subject.RealServer:
 		return nil, errNeedsStore(s)
 	}
-	o := backend.Options{Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()), PingEvery: s.TTL.D() / 2}
-	o.ClockFaults = s.Probe != nil && subject.RealServer // a lock.Store never depends on the server's clock
-	if subject.Application != nil {                      // each probe has a server of its own
+	o := backend.Options{
+		Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()),
+		PingEvery: s.TTL.D() / 2,
+	}
+	// A server whose clock can be set runs more slowly, so ask for one only if it may be needed.
+	// Only probes set the server's clock, and a lock that uses a Store never depends on that clock.
+	o.ClockFaults = s.Probe != nil && subject.RealServer
+	// Each probe of an application has a server of its own, so the fault of this probe decides.
+	if subject.Application != nil {
 		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock
 	}
 	if subject.BucketTTL {
@@ -52,16 +67,18 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 		return nil, server.MaskError(fmt.Errorf("%w %s: %w", ErrOpen, s.Backend, err))
 	}
 	if subject.RealServer && server.instance.Address(0) == "" && backend.Directory(server.instance) == "" {
-		err := fmt.Errorf("backend %s has no network address for a proxy, which subject %s needs because it uses its own client library", s.Backend, s.Subject)
+		err := fmt.Errorf("backend %s has no network address for a proxy, "+
+			"which subject %s needs because it uses its own client library", s.Backend, s.Subject)
 		return nil, errors.Join(err, server.Close())
 	}
 	return server, nil
 }
 
-// MaskError returns err without the secrets of the process and the server.
+// MaskError returns err with the secrets of this process and of the server hidden in its message.
 func (s *Server) MaskError(err error) error { return s.secrets.Error(err) }
 
-// Close ends the shared processes, and closes the backend. Its worlds must be closed.
+// Close kills the shared processes and closes the backend. All worlds on the server must have been
+// closed.
 func (s *Server) Close() error {
 	s.pool.close()
 	s.closing.Wait()
@@ -71,13 +88,18 @@ func (s *Server) Close() error {
 	return nil
 }
 
+// errNeedsStore returns the error for a subject that uses a Store on a backend that has none.
 func errNeedsStore(s scenario.Scenario) error {
-	return fmt.Errorf("subject %s needs a store, and backend %s has none: it is for a lock that makes its own connections, such as a program (exec:COMMAND)",
+	return fmt.Errorf("subject %s needs a store, and backend %s has none: "+
+		"it is for a lock that makes its own connections, such as a program (exec:COMMAND)",
 		s.Subject, s.Backend)
 }
 
-// rawStore returns store with the unconditional writes that the subject needs, or an error.
-// If the store has none and the subject needs none, they always fail.
+// rawStore returns store as a subjects.RawStore, which adds unconditional writes to lock.Store.
+// store is nil if the backend has no Store.
+//
+// rawStore returns an error if the subject needs a kind of write that the store lacks. If the store
+// lacks unconditional writes and the subject does not need them, they fail when they are called.
 func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
 	if store == nil {
 		if !subject.RealServer {
@@ -86,7 +108,8 @@ func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (
 		return subjects.CASOnly(noStore{}), nil // the subject makes its own connections
 	}
 	if _, ok := store.(subjects.ConditionalStore); subject.ValueConditions && !ok {
-		return nil, fmt.Errorf("backend %s has no writes that depend on the value, which subject %s needs; the simulator has them", s.Backend, s.Subject)
+		return nil, fmt.Errorf("backend %s has no writes that depend on the value, which subject %s needs; "+
+			"the simulator has them", s.Backend, s.Subject)
 	}
 	if raw, ok := store.(subjects.RawStore); ok {
 		return raw, nil

@@ -13,22 +13,34 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Sim is the simulated world. It plays the scenario's plan by itself, and can be run once.
+// Sim is the simulated world. Its clients, network, store and clocks are those of package sim, so a
+// scenario always gives the same run. Sim injects the faults of the scenario's plan by itself. Run
+// may be called only once.
 type Sim struct {
 	*sim.World
 	config Config
-	log    *wire.Log
-	fail   context.CancelCauseFunc
-	facts  Facts
-	stuck  bool // a task has been abandoned, and may still run
+	// log is the log of requests. It is nil with LogNothing.
+	log *wire.Log
+	// fail cancels the context of the main function. Run sets it.
+	fail context.CancelCauseFunc
+	// facts collects the writes and the tampering as the simulator reports them.
+	facts Facts
+	// stuck is set if the simulator gave up on a task (a simulated goroutine) that never yielded.
+	// That task may still be running.
+	stuck bool
 }
 
-// NewSim returns a simulated world. The scenario must have a variant. stuckAfter is as in sim.Config.
+// NewSim returns a simulated world. c.Scenario.World must not be nil. stuckAfter is how long, in
+// real time, a task may run without yielding before Run gives up; 0 selects the default of
+// sim.Config.StuckAfter.
 func NewSim(c Config, stuckAfter time.Duration) (_ *Sim, err error) {
 	s := c.Scenario
 	config := variantConfig(s.World)
-	config.Chooser, config.Plan, config.StuckAfter = sim.NewRandom(s.Seed), s.Plan, stuckAfter
-	config.Clients = s.Clients + 1 // the last node runs main
+	config.Chooser = sim.NewRandom(s.Seed)
+	config.Plan = s.Plan
+	config.StuckAfter = stuckAfter
+	// The simulator has a node for each client, and one more for the main function of Run.
+	config.Clients = s.Clients + 1
 	if c.Subject.BucketTTL {
 		config.Store.BucketTTL = s.TTL.D()
 	}
@@ -52,24 +64,32 @@ func variantConfig(v *scenario.Variant) sim.Config {
 		latency.Distances = append(latency.Distances, p.Distance.D())
 	}
 	return sim.Config{
-		PreemptEvery: v.PreemptEvery, Latency: latency,
+		PreemptEvery: v.PreemptEvery,
+		Latency:      latency,
 		Store: sim.StoreConfig{
-			Watch: v.Watch, ConflictReturnsCurrent: v.ConflictReturnsCurrent, RevisionsPerKey: v.RevisionsPerKey,
-			Retry: v.Retry.D(), WatchLag: v.WatchLag.D(), ScanSpread: v.ScanSpread.D(), ServiceTime: v.ServiceTime.D(),
+			Watch:                  v.Watch,
+			ConflictReturnsCurrent: v.ConflictReturnsCurrent,
+			RevisionsPerKey:        v.RevisionsPerKey,
+			Retry:                  v.Retry.D(),
+			WatchLag:               v.WatchLag.D(),
+			ScanSpread:             v.ScanSpread.D(),
+			ServiceTime:            v.ServiceTime.D(),
 		},
 	}
 }
 
-// ctxCheckInterval is the simulated time between checks of the context: a few milliseconds of work.
+// ctxCheckInterval is the longest simulated time for which Run goes on without checking whether its
+// context has ended. Simulating that long takes a few milliseconds of real time.
 const ctxCheckInterval = 5 * time.Minute
 
-// Run implements World. If the subject loops forever, or blocks outside of its Runtime and Store, the error wraps
-// sim.ErrStuck and main never returns.
+// Run implements World. If the subject loops forever, or blocks on anything other than its Runtime
+// and its Store, Run returns an error that wraps sim.ErrStuck, and main never returns.
 func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime)) error {
 	s := w.config.Scenario
 	running, fail := context.WithCancelCause(ctx)
 	w.fail = fail
-	node, returned := w.Node(s.Clients), false
+	node := w.Node(s.Clients) // the extra node, which is not a client
+	returned := false
 	node.Go(func() {
 		for i := range s.Clients {
 			w.startClient(i)
@@ -81,10 +101,14 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	if len(s.Plan) > 0 {
 		w.At(s.HealAt(), w.Heal)
 	}
-	// More clients and shorter leases mean more work in the same time. The step has no effect on the run.
+	// Simulate in steps, and check ctx between them. More clients and shorter leases mean more work
+	// for each simulated second, so they get shorter steps. The length of a step has no effect on
+	// the outcome of the run.
 	step := max(time.Millisecond, min(ctxCheckInterval, 100*s.TTL.D())/time.Duration(s.Clients))
 	for !returned {
-		if ctx.Err() != nil { // main may sleep until the next event of its own
+		// A sleeping task does not notice a context that is canceled from outside the simulation.
+		// Fail cancels the context of main in a simulated event, which wakes main.
+		if ctx.Err() != nil {
 			w.Fail(context.Cause(ctx))
 		}
 		if err := w.World.Run(w.Now() + step); err != nil {
@@ -95,7 +119,7 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	return nil
 }
 
-// startClient boots a client now, and again after each crash.
+// startClient boots client i now, and arranges for it to boot again after each crash.
 func (w *Sim) startClient(i int) {
 	var current Client
 	w.Node(i).OnCrash(func() {
@@ -120,7 +144,7 @@ func (w *Sim) Fail(err error) { w.At(w.Now(), func() { w.fail(err) }) }
 // Requests implements World.
 func (w *Sim) Requests() *wire.Log { return w.log }
 
-// Stalled implements World.
+// Stalled implements World. It returns 0, because simulated time does not depend on the host.
 func (w *Sim) Stalled(time.Duration) time.Duration { return 0 }
 
 // Server implements World.
@@ -129,7 +153,8 @@ func (w *Sim) Server() string { return "simulated" }
 // Mask implements World.
 func (w *Sim) Mask(text string) string { return redact.String(text) }
 
-// Facts implements World. If a task is stuck, they lack the counters and the hash, which it may still change.
+// Facts implements World. If a task is stuck, the result has no counters and no trace hash, because
+// the task may still be changing them.
 func (w *Sim) Facts() Facts {
 	f := w.facts
 	f.AmbiguousWrites = w.AmbiguousWrites()
@@ -138,7 +163,9 @@ func (w *Sim) Facts() Facts {
 	}
 	if !w.stuck {
 		counters := w.Counters()
-		f.StoreOps, f.Indefinite, f.Events = int64(counters.StoreOps), int64(counters.Indefinite), int64(counters.Events)
+		f.StoreOps = int64(counters.StoreOps)
+		f.Indefinite = int64(counters.Indefinite)
+		f.Events = int64(counters.Events)
 		f.TraceHash = w.Hash()
 	}
 	return f
@@ -151,7 +178,7 @@ func (w *Sim) Close() error {
 	return nil
 }
 
-// simMachine is the Machine of a simulated node.
+// simMachine implements Machine for a client of the simulator.
 type simMachine struct {
 	w *Sim
 	*sim.Node
@@ -159,8 +186,14 @@ type simMachine struct {
 
 func (m *simMachine) Env() subjects.Env {
 	return subjects.Env{
-		Client: m.Index(), Owner: OwnerName(m.Index()), Store: m.Store(), Runtime: m.Runtime(),
-		Monotonic: m.Monotonic, Wall: m.Wall, Settings: m.w.config.Scenario.Settings(m.Index()), Node: m.Node,
+		Client:    m.Index(),
+		Owner:     OwnerName(m.Index()),
+		Store:     m.Store(),
+		Runtime:   m.Runtime(),
+		Monotonic: m.Monotonic,
+		Wall:      m.Wall,
+		Settings:  m.w.config.Scenario.Settings(m.Index()),
+		Node:      m.Node,
 	}
 }
 
@@ -172,15 +205,18 @@ func (m *simMachine) Choose(stream string, n uint64) uint64 { return m.w.Choose(
 
 func (m *simMachine) Access(ctx context.Context, f func()) error { return m.RoundTrip(ctx, f) }
 
-// Watch sets an alarm that polls at the exact instant of expiry, even if the process is paused. A task polls when the
-// lock reports a loss, and ends with the lease.
+// Watch implements Machine. It polls in two ways. An alarm of the simulator polls at the exact
+// instant at which the lease expires, even if the client is paused then. And a task of the client
+// waits until the lock reports the end of the lease, polls once, and exits.
 func (m *simMachine) Watch(l subjects.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
 	var alarm sim.Alarm
 	var arm func(until time.Duration)
 	arm = func(until time.Duration) {
 		if armed {
-			return // the alarm rearms itself for the later expiry
+			// The pending alarm is for an earlier time. When it fires, it sets itself for the
+			// current expiry.
+			return
 		}
 		armed = true
 		alarm = m.AtLocal(until, func() {
@@ -191,8 +227,11 @@ func (m *simMachine) Watch(l subjects.Lease, poll func() bool, nextExpiry func()
 			}
 		})
 	}
-	arm(m.Local()) // this task could be preempted, and then paused, while it asks for the expiry
-	rt, lost := m.Runtime(), l.Lost()
+	// Set the first alarm for now, and let the alarm ask for the expiry. If this task asked, it
+	// could be preempted and then paused before it had set the alarm.
+	arm(m.Local())
+	rt := m.Runtime()
+	lost := l.Lost()
 	rt.Go(func() {
 		_ = rt.Sleep(lost, Forever)
 		poll()
@@ -200,10 +239,12 @@ func (m *simMachine) Watch(l subjects.Lease, poll func() bool, nextExpiry func()
 	return Watch{Rearm: arm, Stop: func() { alarm.Stop() }}
 }
 
-// ReachedAt returns now, which is exact because the alarm polls at the instant of expiry.
+// ReachedAt implements Machine. It returns now as the time, which is exact for an expiry because
+// the alarm of Watch polls at the very instant at which the lease expires.
 func (m *simMachine) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	return now, m.Local() >= local
 }
 
-// CertainUntil returns now, because everything is noticed when it happens.
+// CertainUntil implements Machine. It returns now, because the simulator polls at the instant of
+// each change.
 func (m *simMachine) CertainUntil(_, now time.Duration) time.Duration { return now }

@@ -1,5 +1,8 @@
 package world
 
+// This file manages the life of a client in the live world: how the client connects, starts,
+// crashes, restarts and shuts down.
+
 import (
 	"context"
 	"errors"
@@ -13,49 +16,77 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// slot is the state of a live client that survives crashes.
+// A slot holds the state of a live client that survives crashes. The client runs as a series of
+// incarnations, at most one at a time.
 type slot struct {
-	run     *Live
-	index   int
-	clock   *live.Clock
-	faults  *live.StoreFaults
-	proxies []*live.Proxy // one for each server; none if there is no network
-	files   *live.Files   // nil unless file calls are traced
-	// parked is set while the client waits for the next Live.Run.
+	// run is the world to which the client belongs.
+	run *Live
+	// index is the client's number.
+	index int
+	// clock is the client's local clock.
+	clock *live.Clock
+	// faults has the faults that act on the client's calls of its Store.
+	faults *live.StoreFaults
+	// proxies has one proxy for each server. It is empty if the backend has no network.
+	proxies []*live.Proxy
+	// files traces the client's system calls on the shared directory. It is nil if they are not
+	// traced.
+	files *live.Files
+	// parked is set while the client is down and waits for the next call of Live.Run to start it.
 	parked bool
-	// For a subject that is a program: its process state, its credentials for the server, and the pool if it
-	// shares processes.
+	// program tracks the client's child processes, if the subject is a program or an application.
 	program programState
-	access  subjects.Credentials
-	pool    *pool
+	// access has the credentials with which those processes connect to the server.
+	access subjects.Credentials
+	// pool provides the shared processes in which the client runs. It is nil if the client does not
+	// share a process.
+	pool *pool
 
-	mu       sync.Mutex
-	down     int          // crashes without a restart so far
-	current  *incarnation // nil while crashed
+	// mu guards the following fields.
+	mu sync.Mutex
+	// down is the number of crashes that have not been followed by their restart yet. Crash faults
+	// may overlap, and the client starts again only when the last of them has ended.
+	down int
+	// current is the running incarnation, or nil while the client is down.
+	current *incarnation
+	// finished has the incarnations that have ended. shutdown waits for their goroutines.
 	finished []*incarnation
 }
 
-// incarnation is the Machine of a live client.
+// An incarnation is one life of a live client, from a start to the next crash. It implements
+// Machine; those methods are in machine.go.
 type incarnation struct {
-	slot       *slot
-	runtime    *live.Runtime
-	store      *live.Store
+	slot    *slot
+	runtime *live.Runtime
+	store   *live.Store
+	// disconnect closes the connection that store uses.
 	disconnect func()
-	// server and endpoints are set if the subject makes its own connections.
-	server    subjects.Server
+	// server tells an external subject how to reach the server. It is zero for other subjects.
+	server subjects.Server
+	// endpoints has the addresses to which an external subject connects, one on each of the
+	// client's proxies.
 	endpoints []*live.Endpoint
 
-	// Guarded by slot.program.mu.
-	process *live.Process // nil unless it is a program with a process of its own
-	seat    *seat         // nil unless it is a program in a shared process
-	killed  bool
+	// slot.program.mu guards the next three fields.
 
-	mu     sync.Mutex
-	client Client // nil before the start
-	ended  bool   // a process that ended before its start is never started
+	// process is the incarnation's own child process, or nil if it has none.
+	process *live.Process
+	// seat is the incarnation's place in a shared process, or nil if it has none.
+	seat *seat
+	// killed is set when the incarnation ends. If Open is starting a program at that moment, Open
+	// sees the flag and ends the program.
+	killed bool
+
+	// mu guards the following fields.
+	mu sync.Mutex
+	// client is what runs on the incarnation. It is nil until boot has created it.
+	client Client
+	// ended is set when the incarnation ends. If that happens before boot, boot does nothing.
+	ended bool
 }
 
-// connect returns a new incarnation with its connections. A program makes its own.
+// connect returns a new incarnation that is connected to the backend but not yet booted. For a
+// program or an application it opens no connection, because the child process connects by itself.
 func (s *slot) connect() (_ *incarnation, err error) {
 	l := s.run
 	connection := &backend.Connection{Access: s.access, Close: func() {}}
@@ -69,7 +100,12 @@ func (s *slot) connect() (_ *incarnation, err error) {
 		connection.Close()
 		return nil, err
 	}
-	in := &incarnation{slot: s, runtime: live.NewRuntime(s.clock), store: live.NewStore(raw, s.faults), disconnect: connection.Close}
+	in := &incarnation{
+		slot:       s,
+		runtime:    live.NewRuntime(s.clock),
+		store:      live.NewStore(raw, s.faults),
+		disconnect: connection.Close,
+	}
 	if External(l.Subject) {
 		if err := in.openEndpoints(connection.Access); err != nil {
 			in.end(false)
@@ -79,7 +115,7 @@ func (s *slot) connect() (_ *incarnation, err error) {
 	return in, nil
 }
 
-// proxyAddress returns the address of the client's first proxy, or "".
+// proxyAddress returns the address of the client's first proxy, or "" if the client has no proxy.
 func (s *slot) proxyAddress() string {
 	if len(s.proxies) == 0 {
 		return ""
@@ -87,35 +123,50 @@ func (s *slot) proxyAddress() string {
 	return s.proxies[0].Addr()
 }
 
-// openEndpoints gives the incarnation addresses of its own, so that a crash can close all its connections.
+// openEndpoints opens an endpoint, which is a listening address, on each of the client's proxies,
+// and fills in in.server. Each incarnation has its own endpoints so that a crash can disconnect it
+// for good. The goroutines of a crashed library keep running in this process, and could otherwise
+// reconnect and keep the lock alive.
 func (in *incarnation) openEndpoints(access subjects.Credentials) error {
 	l := in.slot.run
+	// If the server uses TLS, the endpoints decrypt the traffic so that the proxies can see the
+	// requests. The client then needs credentials for the endpoints instead of the server.
 	termination, access, err := live.Terminate(access)
 	if err != nil {
 		return err
 	}
 	if termination != nil {
+		// A fault at one request must not delay other requests, as it would if they shared an
+		// HTTP/2 connection.
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
-	*s = subjects.Server{Directory: l.directory, Namespace: l.server.namespace, Lifetime: in.runtime.Context(), Credentials: access}
+	*s = subjects.Server{
+		Directory:   l.directory,
+		Namespace:   l.server.namespace,
+		Lifetime:    in.runtime.Context(),
+		Credentials: access,
+	}
 	for _, p := range in.slot.proxies {
 		endpoint, err := p.NewTLSEndpoint(termination)
 		if err != nil {
 			return err
 		}
-		in.endpoints, s.Addresses = append(in.endpoints, endpoint), append(s.Addresses, endpoint.Addr())
+		in.endpoints = append(in.endpoints, endpoint)
+		s.Addresses = append(s.Addresses, endpoint.Addr())
 	}
 	if len(in.endpoints) > 0 {
 		s.Address = s.Addresses[0]
 		s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			// An address that belongs to no endpoint leads to the first endpoint.
 			return in.endpoints[max(0, slices.Index(s.Addresses, address))].Dial(ctx, network, address)
 		}
 	}
 	return nil
 }
 
-// restart starts a new process when all current crashes of the slot have ended. If it cannot, the run fails.
+// restart ends one crash of the client. If no other crash is still in effect, it connects and boots
+// a new incarnation. If the incarnation cannot connect, the run fails.
 func (s *slot) restart() {
 	s.mu.Lock()
 	s.down--
@@ -134,8 +185,9 @@ func (s *slot) restart() {
 	}
 }
 
-// install makes in the slot's current process, and reports whether it did. It does not if the slot is
-// down or already has one: the client may have crashed and restarted while in was connecting.
+// install makes in the slot's current incarnation, and reports whether it did. It refuses if the
+// client is down or already has an incarnation, which happens if the client crashed again, and
+// perhaps restarted, while in was connecting.
 func (s *slot) install(in *incarnation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,6 +199,7 @@ func (s *slot) install(in *incarnation) bool {
 	return true
 }
 
+// boot creates the incarnation's Client and starts it, unless the incarnation has already ended.
 func (in *incarnation) boot() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -162,9 +215,12 @@ func (in *incarnation) boot() {
 	in.runtime.Go(func() { c.Run(in.runtime.Context()) })
 }
 
-// crash ends the slot's process, if there is one, and keeps the slot down until restart. From
-// then on every call of the process fails, and nothing is recorded. If only is not nil and no
-// longer the slot's process, crash does nothing and returns false.
+// crash ends the current incarnation, if there is one, and keeps the client down until a matching
+// call of restart. From then on, every call that the incarnation makes fails, and nothing that it
+// does is recorded.
+//
+// If only is not nil, the crash is meant for that incarnation alone. If that incarnation is no
+// longer current, crash does nothing and returns false. In all other cases it returns true.
 func (s *slot) crash(only *incarnation) bool {
 	s.mu.Lock()
 	in := s.current
@@ -184,6 +240,8 @@ func (s *slot) crash(only *incarnation) bool {
 	return true
 }
 
+// end stops the incarnation: it kills the child process, cuts the connections, and makes all calls
+// of the runtime and the Store fail. If crashed is true, end first tells the Client of the crash.
 func (in *incarnation) end(crashed bool) {
 	in.mu.Lock()
 	in.ended = true
@@ -192,22 +250,31 @@ func (in *incarnation) end(crashed bool) {
 	if crashed && c != nil {
 		c.Crash()
 	}
-	seat := in.killProgram() // closes its connections as it would without a proxy
+	// Kill a child process before closing the endpoints, so that its connections end as they would
+	// in a real crash without a proxy.
+	seat := in.killProgram()
+	// Cut the connections before the library learns of the end, because it could otherwise log out
+	// and free its lock, which a crashed client cannot do.
 	for _, e := range in.endpoints {
-		e.Close() // first, so that the library cannot log out
+		e.Close()
 	}
 	seat.Close()
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
+	// A request that a fault has delayed must still reach the server after the crash, so the
+	// Store's connection stays open until then.
 	in.store.AfterDelayed(in.disconnect)
 }
 
-// killProgram kills the incarnation's process, if it has one, and any that it is launching. If it shares
-// one, the caller must close the seat once the connections are cut.
+// killProgram kills the incarnation's own child process, if there is one, and makes Open kill a
+// process that is just being started. A shared process is not killed. Instead killProgram returns
+// the incarnation's seat in it, which the caller must close after cutting the connections. The
+// result is nil if there is no seat.
 func (in *incarnation) killProgram() *seat {
 	p := &in.slot.program
 	p.mu.Lock()
-	process, s := in.process, in.seat
+	process := in.process
+	s := in.seat
 	in.killed = true
 	p.mu.Unlock()
 	if process != nil {
@@ -216,7 +283,8 @@ func (in *incarnation) killProgram() *seat {
 	return s
 }
 
-// shutdown ends the client, and waits for everything that its processes have started.
+// shutdown ends the client, and waits for the goroutines and the delayed requests of all its
+// incarnations. If a goroutine is still running when ctx ends, the error wraps ErrNotStopped.
 func (s *slot) shutdown(ctx context.Context) (err error) {
 	s.mu.Lock()
 	all := slices.Clone(s.finished)
@@ -234,18 +302,19 @@ func (s *slot) shutdown(ctx context.Context) (err error) {
 	return err
 }
 
-// ErrNotStopped is wrapped by the error of Live.Close if a call of the subject still hangs.
+// ErrNotStopped is wrapped by the error of [Live.Close] if a call of the subject has not returned
+// by the end of the shutdown.
 var ErrNotStopped = errors.New("did not stop")
 
-// taskGroup is like a sync.WaitGroup, but Go may be called after wait, and then does nothing. A client
-// may crash just as the run ends.
+// A taskGroup is like a sync.WaitGroup, except that Go may be called during or after wait, and then
+// does nothing. That is needed because a client may crash just as the run ends.
 type taskGroup struct {
 	mu     sync.Mutex
 	closed bool
 	group  sync.WaitGroup
 }
 
-// Go starts f, unless wait has been called.
+// Go runs f in a new goroutine, unless wait has been called.
 func (t *taskGroup) Go(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -254,7 +323,7 @@ func (t *taskGroup) Go(f func()) {
 	}
 }
 
-// wait waits for all tasks and prevents new ones.
+// wait prevents new goroutines from starting, and waits for the running ones.
 func (t *taskGroup) wait() {
 	t.mu.Lock()
 	t.closed = true

@@ -1,7 +1,6 @@
-// Package world provides the two places in which a run can happen: the simulator ([Sim]), and a real server with a
-// proxy for each client ([Live]). A world gives each client a [Machine], starts it again after a crash, and
-// injects faults. It does not know what the clients do.
 package world
+
+// This file defines the interfaces that the simulated world and the live world both implement.
 
 import (
 	"context"
@@ -18,25 +17,33 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// A World runs clients under faults. All its times are true times since its creation, regardless of any client's clock.
+// A World runs clients and injects faults into them. All times in its methods are true times: they
+// count from the creation of the world, and no fault of a client's clock affects them.
 type World interface {
-	// Run starts the clients that are not running, and returns when main has. No fault affects main, which must
-	// block only in its runtime. Its context ends with ctx, or with Fail.
+	// Run starts the clients that are not running, calls main, and returns when main has returned.
+	// main directs the run, and no fault affects it. It must block only through the lock.Runtime
+	// that it is given, because the simulator cannot schedule any other kind of wait. The context
+	// of main ends when ctx ends or Fail is called.
 	Run(ctx context.Context, main func(context.Context, lock.Runtime)) error
-	// Fail ends the run early, because the subject cannot be tested.
+	// Fail ends the run early, because the subject cannot be tested. The error becomes the cause of
+	// the context of main.
 	Fail(error)
+	// Now returns the current true time.
 	Now() time.Duration
-	// Inject starts or arms a fault, which lasts until end is called. fired is called when it begins, and must
-	// not block. If the world has no such fault, the error wraps errors.ErrUnsupported.
+	// Inject starts the fault f now or, if f fires at a request, makes it wait for that request.
+	// The fault lasts until end is called. fired is called when the fault takes effect, and must
+	// not block. If this world cannot inject f, the error wraps errors.ErrUnsupported.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
 	// Requests returns the log of the clients' requests, or nil if they are not logged.
 	Requests() *wire.Log
-	// Stalled returns for how long the host has failed to run the harness or a client since a time.
+	// Stalled returns the total length of the stalls since the given time. A stall is a period in
+	// which the host failed to run the executor or a client.
 	Stalled(since time.Duration) time.Duration
 	// Server returns the name and version of the server.
 	Server() string
-	// Mask returns text without the secrets that the world knows.
+	// Mask returns text with the secrets that the world knows, such as passwords, hidden.
 	Mask(text string) string
+	// Facts returns what the world has observed of the run so far.
 	Facts() Facts
 	// Close stops the clients.
 	Close() error
@@ -44,101 +51,148 @@ type World interface {
 
 // Config describes a world.
 type Config struct {
-	Subject  subjects.Subject
+	// Subject is the lock under test.
+	Subject subjects.Subject
+	// Scenario gives the number of clients, their lease settings, the seed and the planned faults.
 	Scenario scenario.Scenario
-	// Boot is called whenever a client starts. If it fails, so does the run.
+	// Boot creates the Client that runs on a Machine. It is called when a client first starts, and
+	// again after each crash. If Boot returns an error, the run fails.
 	Boot func(Machine) (Client, error)
-	// Classify is as in live.Targets.
+	// Classify returns the class of a request of an application, such as fault.LockRequests, so
+	// that a fault can be aimed at the requests of one class. It may be nil, and must not block.
 	Classify func(wire.Request) fault.Class
-	Log      Log
-	// OnRequest, if set, is called after each change of a logged request. It must not block.
+	// Log selects what the log of requests records.
+	Log Log
+	// OnRequest, if not nil, is called whenever a request is added to the log or its entry changes,
+	// for example when the reply arrives. It must not block.
 	OnRequest func()
-	// Skewed lists the clients whose wall clock may be offset, besides those of the scenario's plan. A program must
-	// be started for that.
+	// Skewed lists the clients whose wall clock a fault may offset, in addition to the clients that
+	// have such a fault in the scenario's plan. The world must know them in advance, because a
+	// program has to be started with a wall clock that can be set.
 	Skewed []int
 }
 
-// Log selects what counts as a request of a lock that uses a Store. Any other lock is always logged at its proxies.
+// Log selects what is logged as a request for a lock that uses a Store. It has no effect on an
+// external subject, whose requests are always logged at its proxies or as its file calls.
 type Log int
 
 // The kinds of logs.
 const (
-	// LogCalls logs the calls of the Store, at which faults can then be aimed.
+	// LogCalls logs each call of the Store, so that a fault can be aimed at a single call.
 	LogCalls Log = iota
-	// LogTraffic logs what goes over the network, if there is one.
+	// LogTraffic logs the requests that the Store sends over the network. If the backend has no
+	// network, LogTraffic is the same as LogCalls.
 	LogTraffic
-	// LogNothing saves time in the simulator.
+	// LogNothing turns the log off in the simulator, which saves time. In the live world it is the
+	// same as LogCalls.
 	LogNothing
 )
 
-// A Client is what runs on a Machine.
+// A Client is the code that runs on a Machine and uses the lock.
 type Client interface {
-	// Run is called on a goroutine of the machine's runtime. ctx ends with the machine.
+	// Run is the client's main function. It is called on a goroutine of the machine's runtime. ctx
+	// ends when the machine does.
 	Run(ctx context.Context)
 	// Crash is called just before a fault ends the machine.
 	Crash()
 }
 
-// A Machine is what a world provides to a client, from its start until it crashes.
+// A Machine is what a world provides to a client from one start until the next crash. A client that
+// restarts gets a new Machine.
 type Machine interface {
-	// Env returns the subject's environment, without the parts that record its calls.
+	// Env returns the environment in which the subject runs. The fields through which the subject
+	// reports to the executor, such as Observe and Fail, are left for the caller to set.
 	Env() subjects.Env
-	// Open opens the subject's lock. If that is a program, it ends with the machine.
+	// Open creates the subject's Locker for this client. If the subject is a program, Open starts
+	// the program, which then ends with the machine.
 	Open(subjects.Env) (subjects.Locker, error)
-	// Choose draws a number in [0, n) from a named stream.
+	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. stream
+	// names what is being chosen. Each stream is a separate sequence, so that one kind of choice
+	// does not depend on how many choices of another kind were made.
 	Choose(stream string, n uint64) uint64
-	// Access makes a round trip to the protected resource, where f runs.
+	// Access makes a round trip to the resource that the lock protects. f runs when the request
+	// arrives at the resource.
 	Access(ctx context.Context, f func()) error
-	// Watch calls poll whenever a lease may have expired or been lost, until that returns false. nextExpiry returns
-	// the end of its validity, if that is in the future.
+	// Watch arranges for poll to be called whenever the lease l may have expired or been lost. poll
+	// records the state of the lease, and returns false once that state can no longer change.
+	// nextExpiry returns the local time at which the lease will expire, or false if no expiry lies
+	// ahead.
 	Watch(l subjects.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
-	// ReachedAt returns the true time, rounded down, at which the runtime's clock reached local. ok is
-	// false if it had not by the true time now.
+	// ReachedAt returns the true time, rounded down, at which the client's clock reached the
+	// reading local. ok is false if the clock had not reached that reading by the true time now.
 	ReachedAt(local, now time.Duration) (at time.Duration, ok bool)
-	// TrueAt returns the true time of a past reading of the runtime's clock that a program reports.
+	// TrueAt converts a past reading of the client's clock, such as a timestamp that a program has
+	// reported, to true time.
 	TrueAt(local time.Duration) time.Duration
-	// CertainUntil returns the latest time at which a state certainly still held, if it was seen at
-	// last and had changed by now.
+	// CertainUntil is for a state, such as "the lease is not lost", that a poll saw at the true
+	// time last and that had changed by the next poll at the true time now. It returns the latest
+	// time at which the state certainly still held.
 	CertainUntil(last, now time.Duration) time.Duration
-	// Crash ends the machine, and starts the client again after downtime. The caller must then block.
+	// Crash ends the machine, and starts the client again after downtime. The crash may take effect
+	// only after Crash has returned, so the caller must then block and do nothing more.
 	Crash(downtime time.Duration)
 }
 
-// A Watch controls the polling of a lease. A world that has no use for a function leaves it nil.
+// A Watch controls the polling that Machine.Watch has started for a lease. Each function is nil if
+// the world does not need it.
 type Watch struct {
-	// Rearm is called with the new end of a validity that had ended, and Stop after the release.
+	// Rearm must be called when a lease that had expired becomes valid again. until is the new
+	// expiry, in local time.
 	Rearm func(until time.Duration)
-	Stop  func()
+	// Stop ends the polling. It is called after the lease has been released.
+	Stop func()
 }
 
-// Facts are what a world has seen of a run, beyond the clients' calls and requests.
+// Facts are what a world has observed of a run, apart from the clients' calls and requests.
 type Facts struct {
-	// StoreOps counts the calls of a Store, and Indefinite those of them whose outcome was unknown.
-	StoreOps, Indefinite int64
+	// StoreOps is the number of calls that the clients have made to their Stores.
+	StoreOps int64
+	// Indefinite is the number of those calls that ended without a known outcome.
+	Indefinite int64
 
-	// Only the simulator has these.
-	TraceHash       uint64
-	Events          int64
-	Planned         []sim.Firing // the faults of the scenario's plan that fired
-	Writes          []sim.Write
-	Tampered        []sim.Tamper
+	// Only the simulator sets the following fields.
+
+	// TraceHash is a hash of every choice and event of the simulation. Equal hashes show that a run
+	// was repeated exactly.
+	TraceHash uint64
+	// Events is the number of events that the simulator has processed.
+	Events int64
+	// Planned lists the faults of the scenario's plan that fired.
+	Planned []sim.Firing
+	// Writes lists the writes that the store has applied.
+	Writes []sim.Write
+	// Tampered lists the changes to records that were made by something other than a client.
+	Tampered []sim.Tamper
+	// AmbiguousWrites has the true times of the writes that may have overwritten a record which
+	// their writer never saw; see sim.World.AmbiguousWrites.
 	AmbiguousWrites []time.Duration
 
-	// Only the live world has these.
-	Stalls    []history.Stall
-	Lateness  time.Duration // the longest delay of a timer that was no stall
-	BytesSent []uint64      // by each client through its proxies; nil without any
-	Stray     string        // a line that a program wrote among the messages of the protocol
-	Earlier   []string      // the probes that the process of client 0 had served before
+	// Only the live world sets the following fields.
+
+	// Stalls lists the periods in which the host failed to run the executor or a client.
+	Stalls []history.Stall
+	// Lateness is the longest delay of a timer that was too short to count as a stall.
+	Lateness time.Duration
+	// BytesSent has, for each client, the number of bytes that the client has sent through its
+	// proxies. It is nil if the backend has no network.
+	BytesSent []uint64
+	// Stray is a line on a program's standard output that was not a message of the subject
+	// protocol, or "" if there was no such line.
+	Stray string
+	// Earlier names the probes that the process of client 0 served before the current probe. State
+	// that they left in the process may explain a finding.
+	Earlier []string
 }
 
-// Forever is longer than any run.
+// Forever is a duration that is longer than any run, about 73 years.
 const Forever = 1 << 61
 
-// OwnerName returns the name by which a client is known to its lock.
+// OwnerName returns the name by which a client is known to its lock, such as "c0".
 func OwnerName(client int) string { return "c" + strconv.Itoa(client) }
 
-// OwnerIndex is the inverse of OwnerName, or nil. A subject may append a slash and any text to the name.
+// OwnerIndex returns the index of the client that owner names, or nil if owner is not the name of a
+// client. It ignores a slash and any text after it, which a subject may append to the name: both
+// "c2" and "c2/worker" give 2.
 func OwnerIndex(owner string) *int {
 	owner, _, _ = strings.Cut(owner, "/")
 	digits, named := strings.CutPrefix(owner, "c")
@@ -148,8 +202,9 @@ func OwnerIndex(owner string) *int {
 	return nil
 }
 
-// External reports whether a subject is a client library or a program. It then reaches the server by itself, and the
-// harness does not see its goroutines.
+// External reports whether a subject is a library, a program or an application. An external subject
+// reaches the server by itself instead of through a Store, and the executor does not control its
+// goroutines.
 func External(s subjects.Subject) bool {
 	return s.RealServer || s.Program != nil || s.Application != nil
 }
