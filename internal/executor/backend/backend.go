@@ -1,9 +1,19 @@
-// Package backend defines the real stores that runs, benchmarks and conformance tests use. A [Kind]
-// opens an [Instance]: a server, found or started, with a namespace (a bucket, table or directory)
-// that is removed afterwards.
+// Package backend describes the real stores on which runs, benchmarks and conformance tests take
+// place. Begin with its three main types, in backend.go:
 //
-// This package has the backends that need no SDK. The others are in module testbed. There is no
-// registry: callers pass in the kinds they link.
+//   - A [Kind] describes a backend, such as "etcd", and can open it.
+//   - An [Instance] is an open backend: a server that was found or started, and a namespace on it.
+//     The namespace is a bucket, table or directory that holds the data of the runs and is removed
+//     afterwards.
+//   - A [Connection] is one client's connection to an Instance.
+//
+// A lock reaches a backend in one of two ways. It calls the lock.Store of a Connection, or it
+// connects by itself, with its own client library. If the backend has a network, the traffic of
+// each client passes through a proxy, which injects the network faults.
+//
+// This package has the backends that need no SDK (the Go client library of a server): [Memory],
+// [File], [None] and [Server]. The others are in the module internal/servers. There is no registry
+// of backends. Instead, a caller passes the kinds that it has linked to [Find].
 package backend
 
 import (
@@ -18,33 +28,41 @@ import (
 
 // Kind describes a backend and how to open it.
 type Kind struct {
-	// Name is the value for --backend.
+	// Name is the value of the flag --backend that selects this backend.
 	Name string
 	// Summary says in one line what the backend is and where its server comes from.
 	Summary string
-	// Server names the server that the backend needs, as in LOCKPROOF_REQUIRE, or is empty.
+	// Server names the server that the backend needs, as it is written in the environment variable
+	// LOCKPROOF_REQUIRE. It is empty if the backend needs no server.
 	Server string
-	// Faults are faults that the backend can inject, in the syntax of --faults. It must list those of its
-	// network and its failovers; world.LiveKinds adds the others.
+	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults.
+	// The list must include the network faults and the failovers that the backend supports, because
+	// world.LiveKinds infers from them which other faults are possible. An empty list stands for
+	// LibraryFaults.
 	Faults string
-	// NoStore means that a Connection has no Store. The backend is then only for subjects that use their
-	// own client library, or are programs.
+	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
+	// by subjects that connect by themselves, such as client libraries and programs.
 	NoStore bool
-	// NeedsSDK means that the backend has a Store, but only in package testbed/sdk. NoStore is set too,
-	// and Open is nil if the backend is of no use without it.
+	// NeedsSDK means that this Kind lacks a Store, but that package internal/servers/sdk has a
+	// version of the backend with a Store. If NeedsSDK is set, NoStore is set too, and Open is nil
+	// if the backend cannot be used at all without the SDK.
 	NeedsSDK bool
-	// OneRecord means that all locks share one record, so that writes to different locks conflict.
+	// OneRecord means that the store keeps all locks in one record, so that writes to different
+	// locks conflict with each other.
 	OneRecord bool
-	// Protocol is the server's wire protocol. If the proxy can parse it (HTTP or NATS, but not TLS),
-	// it can drop individual requests and responses of a client library.
+	// Protocol is the server's wire protocol, or empty if it is not HTTP, NATS or TLS. Some faults
+	// on a client library depend on it: a proxy can duplicate a request only in HTTP and NATS, and
+	// can refuse a request in the server's name only in HTTP.
 	Protocol live.Protocol
-	// Attach connects a client in a separate process to a server that the run has opened. s is the
-	// run's Env.Server. Attach is nil if the backend does not support this.
+	// Attach returns a Store for a client that runs in a child process, on a server that the parent
+	// process has already opened. s is the subjects.Env.Server that the parent gave to the client.
+	// hangUp closes the connection. Attach is nil if the backend does not support clients in child
+	// processes.
 	Attach func(ctx context.Context, s subjects.Server, o Options) (store lock.Store, hangUp func(), err error)
-	// Restarts reports whether the server can be stopped and started (Faults.Stop). Nil means it
-	// cannot.
+	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
+	// Faults.Start. If Restarts is nil, the server cannot be restarted.
 	Restarts func() bool
-	// Open finds or starts the server and creates the namespace. It returns when ctx ends.
+	// Open finds or starts the server, and creates the namespace. It gives up when ctx ends.
 	Open func(ctx context.Context, o Options) (Instance, error)
 }
 
@@ -55,83 +73,106 @@ const (
 	TLS  = live.TLS
 )
 
-// InProcessFaults are the faults of a store without a network, where faults can be injected only
-// into calls.
+// InProcessFaults is the value of Kind.Faults for a store without a network. There is no proxy for
+// such a store, so faults can act only on the clients and on their calls of the Store.
 const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-reply,duplicate-request,error-reply,crash"
 
 // Options configure an Instance.
 type Options struct {
-	// Namespace names the bucket, table or directory, with letters, digits and dashes. It is required.
+	// Namespace names the bucket, table or directory that holds the data. It is required, and may
+	// contain letters, digits and dashes.
 	Namespace string
-	// Expiry, if set, makes the store remove keys that have not been written for this long. Open fails
-	// if the store cannot do that.
+	// Expiry, if positive, makes the store remove each key that has not been written for this long.
+	// Open fails if the store cannot expire keys.
 	Expiry time.Duration
-	// PingEvery is the interval at which a client checks its connection, and half of its connect
-	// timeout. The default is 500 ms.
+	// PingEvery is the interval at which a client checks that its connection is alive. An attempt
+	// to connect times out after twice this interval. Zero means 500 ms.
 	PingEvery time.Duration
-	// ClockFaults asks for Faults.Clock. The server then runs under libfaketime, which slows it down.
-	// Open does not fail if that is impossible.
+	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server then
+	// runs under libfaketime, which slows it down. Open succeeds even if the clock cannot be made
+	// settable.
 	ClockFaults bool
 }
 
-// Instance is an open backend that clients can connect to. Connect is safe for concurrent use.
+// An Instance is an open backend, to which clients can connect. Connect is safe for concurrent use.
 type Instance interface {
-	// Describe returns the name and version of the server, and says if it is an emulator.
+	// Describe returns the name and version of the server, and mentions it if the server is an
+	// emulator.
 	Describe() string
-	// Address returns the host:port to which a client's proxy forwards, or "" if there is no network.
+	// Address returns the host:port to which the proxy of the given client forwards, or "" if the
+	// backend has no network.
 	Address(client int) string
-	// Connect opens separate connections for a client, through the address via if that is not empty. It
+	// Connect returns a connection that the given client shares with no other client. If via is not
+	// empty, Connect dials that address, normally the client's proxy, instead of the server. It
 	// retries until ctx ends, because a client may start during a partition.
 	Connect(ctx context.Context, client int, via string) (*Connection, error)
-	// Faults returns the faults that can be injected into the server.
+	// Faults returns the functions that inject faults into the server.
 	Faults() Faults
 	// Close removes the namespace and stops whatever Open started.
 	Close() error
 }
 
-// Connection is one client's connection to the store.
+// A Connection is one client's connection to an Instance.
 type Connection struct {
-	// Store and Baseline are nil if Kind.NoStore is set.
+	// Store reads and writes the records of the locks. It is nil if Kind.NoStore is set.
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
 	Access subjects.Credentials
-	// Baseline creates a record at key, which must be new, and returns a function that makes one
-	// conditional update to it, using the store's client library directly on the same connection. No
-	// lock on this store can be faster. If the store supports watches, the record is outside the
-	// locks' namespace, so that watchers do not slow it down.
+	// Baseline gives benchmarks the cost of a bare write, which no lock on this store can beat. It
+	// creates a record at key, which must be new, and returns a function that updates the record
+	// with one conditional write. That function calls the store's client library directly, on the
+	// same connection as Store.
+	//
+	// If the store supports watches, the record is outside the namespace of the locks, so that
+	// clients that watch the locks do not slow the writes down. Baseline is nil if Kind.NoStore is
+	// set.
 	Baseline func(ctx context.Context, key string) (Swap, error)
 	// Close closes the connection. Calls in progress return an error.
 	Close func()
 }
 
-// Swap writes value if the record has not changed since the last call.
+// A Swap is a conditional write to the record that Connection.Baseline has created. It writes
+// value, provided that nobody else has changed the record since the previous write.
 type Swap func(ctx context.Context, value []byte) error
 
-// Faults has the functions that inject faults into the server. Unsupported ones are nil.
+// Faults has the functions that inject faults into the server. A function is nil if the backend
+// does not support its fault.
 type Faults struct {
-	// Stop and Start stop and start the server, which keeps its address and data. Of several
-	// independent servers, they affect the first.
+	// Stop stops the server, and Start starts it again with the same address and data. If the
+	// backend consists of several independent servers, they act on the first server.
 	Stop, Start func() error
-	// Failover stops the leader of a cluster. restore starts that server again.
+	// Failover stops the leader of a cluster, so that another member takes over. restore starts the
+	// stopped server again.
 	Failover func() (restore func() error, err error)
-	// LoseWrites detaches the replica from a primary that goes on acknowledging writes. failover promotes
-	// the replica, so that those writes are lost, and restores a healthy pair. It must be called.
+	// LoseWrites detaches the replica from its primary, which goes on acknowledging writes. The
+	// caller must later call failover, which promotes the replica, and so loses the writes made in
+	// between. failover then restores a healthy pair of primary and replica.
 	LoseWrites func() (failover func() error, err error)
-	// Lag delays the writes that reach a replica, which stays connected. 0 ends that.
+	// Lag delays by d the writes on their way to a replica, which stays connected to its primary. A
+	// d of 0 removes the delay.
 	Lag func(d time.Duration) error
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
-	// time to confirm it. The error wraps errors.ErrUnsupported, and names the remedy, if the clock
-	// cannot be set on this host. Clock needs Options.ClockFaults, and a server that Open started.
+	// time to confirm the change. It needs Options.ClockFaults and a server that Open started. If
+	// the clock cannot be set on this host, the error names the remedy and wraps
+	// errors.ErrUnsupported.
 	Clock func(offset time.Duration) error
 }
 
-// Server returns the target of these faults.
+// Server returns these functions as a live.Server, the form in which package live uses them to
+// inject faults.
 func (f Faults) Server() *live.Server {
-	return &live.Server{Stop: f.Stop, Start: f.Start, Failover: f.Failover, LoseWrites: f.LoseWrites, Clock: f.Clock, Lag: f.Lag}
+	return &live.Server{
+		Stop:       f.Stop,
+		Start:      f.Start,
+		Failover:   f.Failover,
+		LoseWrites: f.LoseWrites,
+		Clock:      f.Clock,
+		Lag:        f.Lag,
+	}
 }
 
-// RejectExpiry returns an error if o.Expiry is set. Backends that cannot expire keys call it from
-// Open.
+// RejectExpiry returns an error if o.Expiry is set. A backend that cannot expire keys calls it from
+// Open, with its own name for the message.
 func (o Options) RejectExpiry(name string) error {
 	if o.Expiry > 0 {
 		return fmt.Errorf("the %s store cannot expire keys by itself, which this subject needs", name)

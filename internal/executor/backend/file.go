@@ -16,11 +16,16 @@ import (
 // File returns the backend that stores locks in a temporary directory.
 func File() Kind {
 	return Kind{
-		Name: "file", Summary: "a store of local files, in a temporary directory", Faults: InProcessFaults,
-		Open: openFile, Attach: attachFile,
+		Name:    "file",
+		Summary: "a store of local files, in a temporary directory",
+		Faults:  InProcessFaults,
+		Open:    openFile,
+		Attach:  attachFile,
 	}
 }
 
+// openFile implements Kind.Open. It creates the temporary directory, which is removed when the
+// Instance is closed.
 func openFile(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("file"); err != nil {
 		return nil, err
@@ -29,17 +34,26 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The baseline has a directory of its own, which no client watches.
-	locks, baseline := filepath.Join(temp.Path(), "locks"), filepath.Join(temp.Path(), "baseline")
+	// The records of Connection.Baseline have a directory of their own, so that clients that watch
+	// the locks do not slow the baseline down.
+	locks := filepath.Join(temp.Path(), "locks")
+	baseline := filepath.Join(temp.Path(), "baseline")
 	for _, dir := range []string{locks, baseline} {
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			return nil, errors.Join(fmt.Errorf("create a directory for the locks: %w", err), temp.Remove())
 		}
 	}
 	dial := func(context.Context, string) (*Connection, error) { return connectFile(locks, baseline) }
-	return &Servers{Description: "files in a temporary directory", Directory: temp.Path(), Dial: dial, Stop: temp.Remove}, nil
+	return &Servers{
+		Description: "files in a temporary directory",
+		Directory:   temp.Path(),
+		Dial:        dial,
+		Stop:        temp.Remove,
+	}, nil
 }
 
+// attachFile implements Kind.Attach. It opens a store in the directory that the clients of the run
+// share.
 func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
 	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
 	if err != nil {
@@ -48,8 +62,9 @@ func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, 
 	return store, func() { _ = store.Close() }, nil
 }
 
-// connectFile opens the directories as another process would. A memory file system is fine for temporary
-// data.
+// connectFile opens a store in dir for the locks, and another in baselineDir for the baseline. Each
+// client opens its own stores, as a separate process would. The directories may be on a file system
+// in memory (AllowVolatile), because the data need not outlive the run.
 func connectFile(dir, baselineDir string) (*Connection, error) {
 	store, err := file.Open(dir, file.Config{AllowVolatile: true})
 	if err != nil {

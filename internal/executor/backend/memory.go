@@ -13,17 +13,21 @@ func Memory() Kind {
 	return Kind{Name: "memory", Summary: "a store in this process, in real time", Faults: InProcessFaults, Open: openMemory}
 }
 
-// openMemory has no network, so the only network faults are those of the store wrapper.
+// openMemory implements Kind.Open. All clients call the same Store directly. Without a network
+// there are no proxies, so requests and replies can be lost only in the wrapper that the live world
+// puts around each client's Store.
 func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
+	// The baseline has a store of its own, which no client watches.
 	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
 	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
 	return &Servers{Description: "in-process memory store", Dial: dial}, nil
 }
 
-// storeBaseline returns the baseline for a store without a client library: its own compare-and-swap.
+// storeBaseline returns a Connection.Baseline for a store that has no separate client library. The
+// bare write that it measures is the store's own CompareAndSwap.
 func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))

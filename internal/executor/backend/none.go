@@ -6,16 +6,25 @@ import (
 	"github.com/lockproof/lockproof/internal/tempdir"
 )
 
-// None returns the backend without a server, for locks among the processes of one host. The clients
-// share a temporary directory (subjects.Server.Directory). Where a program can be traced, its system
-// calls on that directory are its requests. Otherwise only process and clock faults apply.
+// None returns the backend that has no server. It is for locks among the processes of one host,
+// such as file locks. The clients share a temporary directory, which they find in
+// subjects.Server.Directory.
+//
+// If the host can trace the system calls of a client's process, the calls on that directory count
+// as the client's requests, and faults can be aimed at them. Otherwise faults can act only on
+// processes and clocks.
 func None() Kind {
 	return Kind{
-		Name: "none", Summary: "no server: the clients share a temporary directory",
-		Faults: "clock-offset,clock-rate,clock-jump,crash", NoStore: true, Open: openNone,
+		Name:    "none",
+		Summary: "no server: the clients share a temporary directory",
+		Faults:  "clock-offset,clock-rate,clock-jump,crash",
+		NoStore: true,
+		Open:    openNone,
 	}
 }
 
+// openNone implements Kind.Open. It creates the temporary directory, which is removed when the
+// Instance is closed.
 func openNone(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("none"); err != nil {
 		return nil, err

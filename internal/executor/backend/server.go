@@ -1,5 +1,8 @@
 package backend
 
+// This file has the backend for servers that the user has started and names by their addresses. It
+// also has Servers, the implementation of Instance that most backends use, and Find.
+
 import (
 	"context"
 	"fmt"
@@ -12,21 +15,26 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// LibraryFaults are the faults that can be injected into an unmodified client library on a server
-// that is known only by its address: those of a proxy that does not parse the protocol, and crashes.
+// LibraryFaults is the value of Kind.Faults for a server of which only the address is known. It
+// lists the faults that can be injected into an unmodified client library there: crashes, and the
+// faults that a proxy can cause without parsing the protocol.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
-// TCPPrefix begins the name of a backend that consists of addresses, as in
-// tcp://HOST:PORT[,HOST:PORT...]. [Find] accepts any such name.
+// TCPPrefix begins the name of a backend that is given as a list of addresses, in the form
+// tcp://HOST:PORT[,HOST:PORT...]. [Find] accepts any name of that form.
 const TCPPrefix = "tcp://"
 
-// dialTimeout is how long Open waits for a server to accept a connection.
+// dialTimeout is how long the Open function of a [Server] backend waits for each server to accept a
+// connection.
 const dialTimeout = 10 * time.Second
 
-// Server returns a backend for one or more running servers of which only the addresses, host:port, are
-// known. A run puts a proxy in front of each for each client, and never stops them. It has no Store, so
-// it is for locks that use their own client library (subjects.Subject.RealServer). Their data stays on
-// the servers, under names unique to the run. Open fails if a server does not accept connections.
+// Server returns a backend for one or more servers that are already running, and of which only the
+// addresses (host:port) are known. Its Open function fails if a server does not accept connections.
+//
+// The backend has no Store, so it is for locks that use their own client library (see
+// subjects.Subject.RealServer). A run gives each client a proxy in front of each server, and never
+// stops the servers. The data that the locks write is not removed afterwards, but it has names that
+// are unique to the run.
 func Server(name, address string, more ...string) Kind {
 	addresses := append([]string{address}, more...)
 	summary := "a server at " + address
@@ -34,7 +42,10 @@ func Server(name, address string, more ...string) Kind {
 		summary = "servers at " + strings.Join(addresses, ", ")
 	}
 	return Kind{
-		Name: name, Summary: summary, Faults: LibraryFaults, NoStore: true,
+		Name:    name,
+		Summary: summary,
+		Faults:  LibraryFaults,
+		NoStore: true,
 		Open: func(ctx context.Context, _ Options) (Instance, error) {
 			if err := checkAddresses(addresses); err != nil {
 				return nil, err
@@ -51,11 +62,14 @@ func Server(name, address string, more ...string) Kind {
 	}
 }
 
-// parseTCP returns the backend for a name with TCPPrefix. Every address may repeat the prefix.
+// parseTCP returns the backend for a name that begins with TCPPrefix. Each address in the list may
+// repeat the prefix, as in "tcp://a:1,tcp://b:2".
 func parseTCP(name string) (Kind, error) {
 	const usage = "the form is " + TCPPrefix + "HOST:PORT[,HOST:PORT...]"
-	if strings.Contains(name, "@") { // not quoted, since it may have a password
-		return Kind{}, fmt.Errorf("a backend's address cannot have credentials, which the subject must supply itself; %s", usage)
+	// This error does not quote the name, because the name may contain a password.
+	if strings.Contains(name, "@") {
+		return Kind{}, fmt.Errorf(
+			"a backend's address cannot have credentials, which the subject must supply itself; %s", usage)
 	}
 	var addresses []string
 	for address := range strings.SplitSeq(name, ",") {
@@ -67,6 +81,7 @@ func parseTCP(name string) (Kind, error) {
 	return Server(name, addresses[0], addresses[1:]...), nil
 }
 
+// checkAddresses returns an error unless every address has the form host:port and occurs only once.
 func checkAddresses(addresses []string) error {
 	for i, address := range addresses {
 		host, port, err := net.SplitHostPort(address)
@@ -83,26 +98,32 @@ func checkAddresses(addresses []string) error {
 	return nil
 }
 
-// Servers is an Instance whose clients all use the same addresses.
+// Servers implements Instance for a backend whose clients all use the same addresses. Each method
+// is defined by one of the fields.
 type Servers struct {
+	// Description is the result of Describe.
 	Description string
-	// HostPorts has the address of each server that a client talks to. It is empty without a network.
+	// HostPorts has the address of each server that a client talks to. It is empty if the backend
+	// has no network.
 	HostPorts []string
-	// Directory, if set, takes the place of a server. The clients of each world share a new directory in it.
+	// Directory, if not empty, takes the place of a server. Each world (see package world) creates
+	// a subdirectory in it, which the clients of that world share.
 	Directory string
-	// Dial implements Connect. If it is nil, a Connection has only Access.
-	Dial   func(ctx context.Context, via string) (*Connection, error)
+	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
+	Dial func(ctx context.Context, via string) (*Connection, error)
+	// Access has the credentials that Connect returns if Dial is nil.
 	Access subjects.Credentials
 	// Inject is the result of Faults.
 	Inject Faults
-	// Stop implements Close. It may be nil.
+	// Stop implements Close. It is nil if there is nothing to stop or remove.
 	Stop func() error
 }
 
 // Describe implements Instance.
 func (s *Servers) Describe() string { return s.Description }
 
-// Address implements Instance.
+// Address implements Instance. It returns the address of the first server; [Addresses] returns all
+// of them.
 func (s *Servers) Address(int) string {
 	if len(s.HostPorts) == 0 {
 		return ""
@@ -129,8 +150,8 @@ func (s *Servers) Close() error {
 	return s.Stop()
 }
 
-// Addresses returns the host:port of every server that a client talks to. That is only Address, unless
-// the instance is [Servers].
+// Addresses returns the host:port of every server that the given client talks to. Only a [Servers]
+// can have more than one address. The result is empty if the backend has no network.
 func Addresses(i Instance, client int) []string {
 	if several, ok := i.(*Servers); ok {
 		return several.HostPorts
@@ -141,7 +162,8 @@ func Addresses(i Instance, client int) []string {
 	return nil
 }
 
-// Directory returns the directory that the clients share in place of a server, or "".
+// Directory returns the directory that takes the place of a server in i, or "" if there is no such
+// directory.
 func Directory(i Instance) string {
 	if local, ok := i.(*Servers); ok {
 		return local.Directory
@@ -149,7 +171,8 @@ func Directory(i Instance) string {
 	return ""
 }
 
-// Find returns the kind with the given name: one of kinds, or a [Server] if the name has [TCPPrefix].
+// Find returns the element of kinds that has the given name. If there is none and the name begins
+// with [TCPPrefix], Find returns a [Server] backend for the addresses in the name.
 func Find(kinds []Kind, name string) (Kind, error) {
 	var names []string
 	for _, k := range kinds {
