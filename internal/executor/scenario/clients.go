@@ -1,44 +1,54 @@
 package scenario
 
-// Client is what sets one simulated client apart from the others.
+// A Client describes how one simulated client differs from the others. The zero Client is near the
+// store and follows the Workload.
 type Client struct {
-	// Distance is added to each of its round trips to the store.
+	// Distance is the time that is added to each of the client's round trips to the store.
 	Distance Duration `json:"distance,omitzero"`
-	Profile  Profile  `json:"profile,omitempty"`
-	// Reader makes all its acquires shared.
+	// Profile is the client's way of taking turns. If it is empty, the client follows the Workload.
+	Profile Profile `json:"profile,omitempty"`
+	// Reader makes the client acquire locks in shared mode.
 	Reader bool `json:"reader,omitempty"`
 }
 
-// Profile is a way in which a client departs from the workload.
+// A Profile is a pattern of behavior by which a simulated client departs from the Workload.
 type Profile string
 
-// The profiles. The last four are hasty: from HasteAt on, they change the record faster than the
-// farthest client can read and write it.
+// The profiles.
+//
+// Impatient, ShortLived, CrashLooping and Busy are called hasty. A hasty client follows the
+// Workload until Scenario.HasteAt. From then on it takes such short turns that the lock's record
+// changes faster than the farthest client can read it and write it back. That tests whether a
+// distant holder can still renew its lease.
 const (
-	// Lingering clients hold some of their leases for long enough to depend on renewals.
+	// Lingering clients hold some of their leases for so long that the leases must be renewed.
 	Lingering Profile = "lingering"
-	// Occasional clients think for so long that the lock is often uncontended.
+	// Occasional clients sleep for so long between turns that the lock is often uncontended.
 	Occasional Profile = "occasional"
-	// Hurried clients give every wait a deadline of up to half a lease.
+	// Hurried clients limit every wait for the lock to at most half a ttl.
 	Hurried Profile = "hurried"
-	// Solitary clients have a lock to themselves, and hold it for several leases at a time.
+	// Solitary clients each have a lock to themselves, and hold it for several ttls at a time.
 	Solitary Profile = "solitary"
-	// Impatient clients give up after a short wait, and ask again at once.
+	// Impatient clients give up after a short wait, and at once try to acquire the lock again.
 	Impatient Profile = "impatient"
-	// ShortLived clients are impatient, and each time a new client, which knows nothing of the lock.
+	// ShortLived clients behave like Impatient clients, but use a new Locker for each turn, which
+	// remembers nothing about the lock.
 	ShortLived Profile = "short-lived"
-	// CrashLooping clients crash after a short wait, and ask again in a new process.
+	// CrashLooping clients crash after a short wait, restart, and try to acquire the lock again.
 	CrashLooping Profile = "crash-looping"
-	// Busy clients hold the lock briefly, and ask again at once.
+	// Busy clients hold the lock briefly, and at once try to acquire it again.
 	Busy Profile = "busy"
 )
 
+// profiles lists the valid profiles.
 var profiles = []Profile{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
-	// maxHandshake is more round trips than TCP, TLS and a login take together.
+	// maxHandshake is the upper limit for Variant.Handshake. It is more round trips than TCP, TLS
+	// and a login take together.
 	maxHandshake = 12
-	// tripsPerConnect bounds the time to open a connection, as a multiple of the longest round trip that
-	// a subject promises to cope with: one each for TCP, TLS and a login.
+	// tripsPerConnect limits how long opening a connection may take in a drawn Variant, as a
+	// multiple of the subject's promise MaxRoundTrip. It allows one such round trip each for TCP,
+	// TLS and a login.
 	tripsPerConnect = 3
 )

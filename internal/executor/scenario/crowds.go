@@ -1,5 +1,13 @@
 package scenario
 
+// This file draws the clients of a simulated run: how many there are, how far each is from the
+// store, and which Profile each has.
+//
+// Some bugs need more clients than a run usually has, so some seeds get one of two kinds of large
+// run. In a crowd, many clients contend for the same locks. In a fleet, each client holds a lock of
+// its own, and the clients compete only for a store of finite speed, whose requests are held back
+// now and then.
+
 import (
 	"slices"
 	"time"
@@ -9,13 +17,11 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Some bugs need more clients than a run usually has. A crowd contends for the same locks. In a fleet
-// each client holds a lock of its own, on a store of finite speed that stalls now and then.
-
-// The least and the greatest number of clients in a crowd or a fleet.
+// minCrowd and maxCrowd are the least and the greatest number of clients that are drawn for a crowd
+// or a fleet.
 const minCrowd, maxCrowd = 8, 32
 
-// population is the kind of run, by what its clients have in common.
+// A population says whether a run is a crowd, a fleet or neither.
 type population int
 
 const (
@@ -24,8 +30,11 @@ const (
 	fleet
 )
 
-// population returns the kind of run for the scenario's seed. A subject gets crowds only if it promises
-// to keep leases whatever other clients do, and fleets only if it also promises to cope with a slow store.
+// population draws the kind of run from the scenario's seed. p has the subject's promises.
+//
+// A subject gets crowds only if it promises that a holder keeps its lease whatever other clients do
+// (MaxRoundTrip). A quarter of those runs are fleets instead, if the subject also promises to cope
+// with outages (MaxOutage) and with a slow store (MaxQuietRoundTrip).
 func (s Scenario) population(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
@@ -40,17 +49,22 @@ func (s Scenario) population(p history.Promises) population {
 	return crowd
 }
 
-// withCrowd returns s with at least as many clients and locks as its population needs.
+// withCrowd returns s with the numbers of clients and locks raised to what its population needs.
+// For a crowd or a fleet, it saves the original numbers in s.AskedFor.
 func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
+	// Undo what an earlier Draw did for another seed.
 	if asked := s.AskedFor; asked != nil {
-		s.Clients, s.Locks, s.AskedFor = asked.Clients, asked.Locks, nil
+		s.Clients = asked.Clients
+		s.Locks = asked.Locks
+		s.AskedFor = nil
 	}
 	s.Leases = nil
 	kind := s.population(s.Promises(subject))
 	if kind != ordinary {
 		s.AskedFor = &Size{s.Clients, s.Locks}
 		r := sim.NewRandom(s.Seed)
-		more := r.Choose("crowd/size", maxCrowd-minCrowd+1) >> r.Choose("crowd/size", 3) // small ones cost less
+		// The shift divides by 1, 2 or 4. It favors small sizes, which are faster to simulate.
+		more := r.Choose("crowd/size", maxCrowd-minCrowd+1) >> r.Choose("crowd/size", 3)
 		s.Clients = max(s.Clients, minCrowd+int(more))
 	}
 	if kind == fleet {
@@ -59,11 +73,14 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	return s
 }
 
-// drawCrowd draws the clients of a crowd. Most are at the same distance from the store and have the same
-// profile. One is far away, and up to three others are hasty; more would take too long to simulate.
+// drawCrowd draws the clients of a crowd. Most of them have the same distance from the store and
+// the same profile. c0 is at least as far away as the others. Up to three clients are hasty (see
+// Profile), because more would take too long to simulate. mayRead says whether the subject has a
+// shared mode.
 func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
+	// distance draws between one and eight eighths of limit.
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
 	profile := func(of ...Profile) Profile { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
@@ -72,42 +89,59 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 		most.Distance = distance(p.MaxRoundTrip / 4)
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
-	clients[0] = Client{max(most.Distance, distance(p.MaxRoundTrip/4)), profile(Lingering, Hurried), readers && choose(2) == 0}
+	clients[0] = Client{
+		Distance: max(most.Distance, distance(p.MaxRoundTrip/4)),
+		Profile:  profile(Lingering, Hurried),
+		Reader:   readers && choose(2) == 0,
+	}
 	for i := range min(choose(4), s.Clients-1) {
 		clients[1+i].Profile = profile(Impatient, Busy)
 	}
 	return clients
 }
 
-// drawFleet draws the clients of a fleet, and a service time at which their renewals keep the store
-// between 10 and 30 percent busy. It can answer all of them within the round trip that the subject promises to cope with.
+// drawFleet returns the clients of a fleet, and draws the time that the store needs for each
+// request.
+//
+// The service time is such that the clients' renewals keep the store busy for 10 to 30 percent of
+// the time. It is reduced, if necessary, until the store can answer one request of every client
+// within p.MaxRoundTrip, because the subject promises nothing for slower round trips.
 func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime Duration) {
 	percent := Duration(10 + sim.NewRandom(s.Seed).Choose("fleet/load", 21))
-	var perSecond float64
+	var perSecond float64 // renewals per second, of all clients together
 	for i := range s.Clients {
 		perSecond += 1 / s.Settings(i).RenewEvery.Seconds()
 	}
-	serviceTime = min(Duration(float64(time.Second)/perSecond)*percent/100, Duration(p.MaxRoundTrip)/Duration(s.Clients))
+	serviceTime = min(
+		Duration(float64(time.Second)/perSecond)*percent/100,
+		Duration(p.MaxRoundTrip)/Duration(s.Clients),
+	)
 	return slices.Repeat([]Client{{Profile: Solitary}}, s.Clients), serviceTime
 }
 
-// Backlog returns how long the simulated store needs for one request of every client.
+// Backlog returns how long the simulated store needs to serve one request of every client. s.World
+// must not be nil.
 func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.World.ServiceTime.D() }
 
-// copesWithDistance reports whether a random run can have clients that are far from the store.
+// copesWithDistance reports whether the run may have clients that are far from the store. The run
+// must not be a probe, and the subject must promise to keep its leases over round trips that take
+// more than twice as long as the slowest ordinary round trip of the simulator.
 func (s Scenario) copesWithDistance(p history.Promises) bool {
 	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
 }
 
-// drawClients draws the clients and the handshake of a run, up to the limits of what the subject
-// promises to cope with. c0 is always the holder whose lease is at risk.
+// drawClients draws the clients of a run that is neither a crowd nor a fleet, and the value for
+// Variant.Handshake. With the probability Workload.Uneven, it makes the network slow in one of
+// three ways, up to the limits that the subject promises to cope with. In each of them, c0 is the
+// holder whose lease is put at risk.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0
 	}
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("world/clients", uint64(n))) }
-	// upTo returns a distance for a round trip of between half and all of limit.
+	// upTo draws a distance at which a client's slowest round trip takes between half of limit and
+	// limit.
 	upTo := func(limit time.Duration) Duration {
 		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
 	}
@@ -116,12 +150,16 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
 		return clients[:1], 0
 	}
-	// A client with settings of its own may have a request timeout that is too short for a slow store.
+	// Choose one of the three ways. The first two are not used if the clients have their own lease
+	// settings, because a client's request timeout may then be too short for so slow a store.
 	switch kind := choose(3); {
 	case kind == 0 && s.Leases == nil:
-		// The others contend now and then, so a store that is slow for all stays below the quiet limit.
+		// A slow store with little contention: either c0 alone is far away, or all clients are.
+		// MaxQuietRoundTrip holds only while nobody else wants the lock, and the others do contend
+		// now and then. So if all are far away, they stay well below that limit.
 		slowest := max(p.MaxRoundTrip, p.MaxQuietRoundTrip)
-		own, others := upTo(slowest), Duration(0)
+		own := upTo(slowest)
+		others := Duration(0)
 		if choose(3) > 0 {
 			own = upTo(slowest * 3 / 4)
 			others = own
@@ -131,13 +169,16 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 		clients[0] = Client{Distance: own, Profile: Lingering}
 	case kind == 1 && s.Leases == nil:
+		// Connections that are slow to open: the handshake takes many round trips.
 		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
 		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
 		for i := range clients {
 			clients[i].Distance = distance
 		}
 	default:
-		// Crash loops are rarer, because they leave long records that are slow to simulate.
+		// c0 is far away, while c1 and perhaps others are near the store and hasty (see Profile).
+		// CrashLooping is drawn less often and given only to c1, because it leaves long records
+		// that are slow to simulate.
 		near := []Profile{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {

@@ -1,5 +1,7 @@
 package scenario
 
+// This file generates the parts of a scenario that depend on its seed.
+
 import (
 	"reflect"
 	"slices"
@@ -10,11 +12,16 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Draw returns s with the given seed and everything generated from it: a crowd, the variant, the
-// features, per-client settings, the prologue, and a plan with faults of s.Kinds. If ratePPM is not 0,
-// it is the rate of all clock-rate faults.
+// Draw returns s with the given seed, and with everything that is generated from the seed: the
+// subject's features, the size of the run, the clients' lease settings, the variant, the prologue,
+// and a plan with faults of the kinds in s.Kinds. It replaces whatever an earlier Draw generated.
+//
+// If ratePPM is not 0, it is the amount of every clock-rate fault, in parts per million.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
-	s.Seed, s.ClockRatePPM = seed, ratePPM
+	s.Seed = seed
+	s.ClockRatePPM = ratePPM
+
+	// The features come first, because they can change the subject's promises.
 	s.Features = nil
 	if subject.DrawFeatures != nil {
 		r := sim.NewRandom(seed)
@@ -24,23 +31,38 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 			return s, err
 		}
 	}
+
+	// Draw the clients. They get different lease settings only if the subject can work with them.
 	s = s.withCrowd(subject)
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
 	}
 	s.Processes = subject.Program != nil
-	s.Readers = subject.SharedMode && s.Workload.Shared > 0 && sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
+	s.Readers = subject.SharedMode && s.Workload.Shared > 0 &&
+		sim.NewRandom(seed).Choose("shared", 1000) < s.Workload.Shared
 	s.Data = s.Workload.Data > 0 && sim.NewRandom(seed).Choose("data", 1000) < s.Workload.Data
-	s.World, s.ShrunkFrom = nil, nil
+	s.World = nil
+	s.ShrunkFrom = nil
 	s = s.WithVariant(subject)
+
+	// Draw the plan: a series of outages for some seeds, and random faults for the others.
 	g := fault.GenerateConfig{
-		Effects: s.Kinds, Clients: s.Clients, Until: s.Duration.D(), TTL: s.TTL.D(),
-		RequestTimeout: s.RequestTimeout.D(), NoClasses: !Simulated(s.Backend), EveryEffect: !Simulated(s.Backend),
-		MaxClockDriftPPM: s.MaxClockDriftPPM, ClockRatePPM: ratePPM,
+		Effects:          s.Kinds,
+		Clients:          s.Clients,
+		Until:            s.Duration.D(),
+		TTL:              s.TTL.D(),
+		RequestTimeout:   s.RequestTimeout.D(),
+		NoClasses:        !Simulated(s.Backend),
+		EveryEffect:      !Simulated(s.Backend),
+		MaxClockDriftPPM: s.MaxClockDriftPPM,
+		ClockRatePPM:     ratePPM,
 	}
-	// On a real backend, requests may be out of sight. They are not if a fault on messages was selected.
-	g.AtTimesOnly = !Simulated(s.Backend) && !slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
+	// On a real backend the executor may be unable to see single requests, so faults begin at fixed
+	// times. The exception is a run with a kind of fault that acts on single messages, because such
+	// a kind can be injected only where requests are visible.
+	g.AtTimesOnly = !Simulated(s.Backend) &&
+		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
 		return s.withPrologue(), nil
@@ -55,17 +77,29 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	return s.withPrologue(), nil
 }
 
-// Seeded reports whether Draw reproduces s from its seed and the settings that have command-line
-// flags.
+// Seeded reports whether Draw reproduces s exactly from its seed and from the settings that have
+// command-line flags. If so, a command line is enough to repeat the run, and no scenario file is
+// needed.
 func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
-		Subject: s.Subject, Backend: s.Backend, Clients: s.Clients, Locks: s.Locks, AskedFor: s.AskedFor, TTL: s.TTL, RenewEvery: s.RenewEvery,
-		MaxClockDriftPPM: s.MaxClockDriftPPM, Duration: s.Duration, Workload: s.Workload, Kinds: s.Kinds, OtherSubject: s.OtherSubject,
+		Subject:          s.Subject,
+		OtherSubject:     s.OtherSubject,
+		Backend:          s.Backend,
+		Clients:          s.Clients,
+		Locks:            s.Locks,
+		AskedFor:         s.AskedFor,
+		TTL:              s.TTL,
+		RenewEvery:       s.RenewEvery,
+		MaxClockDriftPPM: s.MaxClockDriftPPM,
+		Duration:         s.Duration,
+		Workload:         s.Workload,
+		Kinds:            s.Kinds,
 	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)
 	return err == nil && reflect.DeepEqual(drawn, s)
 }
 
-// WithVariant returns s with World drawn from the seed, if it is nil and the store is simulated.
+// WithVariant returns s with s.World drawn from the seed. It returns s unchanged if s.World is
+// already set or the backend is not the simulator.
 func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	if s.World == nil && s.Backend == BackendSim {
 		s.World = s.drawVariant(subject)
@@ -73,12 +107,16 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	return s
 }
 
-// scanSpreadDivisor divides the ttl to give ScanSpread. The simulator spreads a scan only over the time that its
-// request was on the way. So the limit is far above a usual round trip, to let a scan that is distant or delayed
-// miss a waiter that joins meanwhile. It is the same as the longest WatchLag.
+// scanSpreadDivisor gives Variant.ScanSpread as a fraction of the ttl: a quarter, like the longest
+// Variant.WatchLag.
+//
+// The simulator never spreads a scan over more time than its request spent on the way to the store.
+// The limit is far above a usual round trip so that the scan of a distant or delayed client can be
+// spread widely, and can miss a waiter that joins the queue in the meantime.
 const scanSpreadDivisor = 4
 
-// drawVariant draws the variant for the scenario's seed. Each choice has its own stream.
+// drawVariant draws the Variant for the scenario's seed. Each property is drawn from its own
+// stream, so that adding a property does not change the others.
 func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	r := sim.NewRandom(s.Seed)
 	v := &Variant{
@@ -109,8 +147,12 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	return v
 }
 
-// withPrologue puts a prologue before the plan of a run against a server. A workload whose holds were
-// made shorter than the default gets none.
+// withPrologue returns s with a Prologue, and with the faults of its plan moved to after the
+// prologue. It adds to the plan the fault that cuts c0 off during the prologue, if s.Kinds has a
+// suitable kind.
+//
+// A run gets no prologue if it is simulated or has only one client. It also gets none if the user
+// has asked for holds that are shorter than the default for a real server, which is half a ttl.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
 	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
@@ -120,7 +162,8 @@ func (s Scenario) withPrologue() Scenario {
 	s.Prologue = &Prologue{HoldAt: s.TTL / 2, HoldFor: length, ReleaseFor: releaseLeases * s.TTL}
 	var cut fault.Plan
 	if f, ok := cutOffFault(s.Kinds); ok {
-		f.Start, f.Duration = s.Prologue.HoldEnd(), length.D()
+		f.Start = s.Prologue.HoldEnd()
+		f.Duration = length.D()
 		cut = fault.Plan{f}
 		s.Prologue.HoldFor += length
 	}
@@ -128,13 +171,19 @@ func (s Scenario) withPrologue() Scenario {
 	return s
 }
 
-// cutOffFault returns a fault, of one of the given kinds, that stops c0 from renewing. Its times are
-// not set.
+// cutOffFault returns a fault that keeps c0 from renewing its lease, and whose kind is in kinds. It
+// reports false if no such kind is there. The caller must set the fault's start and duration.
 func cutOffFault(kinds []fault.Effect) (fault.Fault, bool) {
 	always := fault.Trigger{Chance: 1000}
+	// The candidates are in order of preference. Their Target is zero, which means c0.
 	for _, f := range []fault.Fault{
-		{Effect: fault.Partition}, {Effect: fault.PartitionRequests}, {Effect: fault.Hold}, {Effect: fault.LoseRequest, Trigger: always},
-		{Effect: fault.Pause}, {Effect: fault.PartitionReplies}, {Effect: fault.LoseReply, Trigger: always},
+		{Effect: fault.Partition},
+		{Effect: fault.PartitionRequests},
+		{Effect: fault.Hold},
+		{Effect: fault.LoseRequest, Trigger: always},
+		{Effect: fault.Pause},
+		{Effect: fault.PartitionReplies},
+		{Effect: fault.LoseReply, Trigger: always},
 		{Effect: fault.Crash},
 	} {
 		if slices.Contains(kinds, f.Effect) {
@@ -153,11 +202,12 @@ func delayed(plan fault.Plan, d time.Duration) fault.Plan {
 	return plan
 }
 
-// DelayPrologue returns s with the long hold of its prologue, and all faults, starting d later. s must have
-// a prologue.
+// DelayPrologue returns s with the long hold of its prologue and all of its faults starting d
+// later. s.Prologue must not be nil.
 func (s Scenario) DelayPrologue(d time.Duration) Scenario {
 	o := *s.Prologue
 	o.HoldAt += Duration(d)
-	s.Prologue, s.Plan = &o, delayed(s.Plan, d)
+	s.Prologue = &o
+	s.Plan = delayed(s.Plan, d)
 	return s
 }

@@ -1,5 +1,8 @@
 package scenario
 
+// This file decides which kinds of faults can be injected into a subject, as far as that is known
+// without opening the backend.
+
 import (
 	"errors"
 	"fmt"
@@ -12,14 +15,16 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// validateFaults returns an error for each effect, in the plan or only asked for, that the run cannot inject.
-// What a real server lacks shows when it is opened.
+// validateFaults returns an error for each kind of fault, in s.Kinds or in s.Plan, that the run
+// cannot inject into the subject. It does not check what a real server supports, because that is
+// known only once the server has been opened.
 func (s Scenario) validateFaults(subject subjects.Subject) error {
 	var refused []error
 	for _, e := range fault.Effects() {
 		if !slices.Contains(s.Kinds, e) && !slices.ContainsFunc(s.Plan, func(f fault.Fault) bool { return f.Effect == e }) {
 			continue
 		}
+		// Check needs a whole fault, and fault.Forms gives an example of each kind.
 		err := sim.Check(fault.Forms(e)[0])
 		if !Simulated(s.Backend) {
 			err = LiveFaultError(e, subject)
@@ -31,17 +36,23 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 	return errors.Join(refused...)
 }
 
-// LiveFaultError returns why a random run on a real server cannot inject e into the clients of a subject, or nil.
+// LiveFaultError returns nil if a random run on a real server can inject faults of kind e into the
+// clients of the subject. Otherwise it returns an error that gives the reason.
 func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 	if e == fault.LostWrite || e == fault.StoreClock {
 		return fault.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
+	// Each entry is true if the subject lacks that part, which some kinds of faults need.
 	err := live.Lacks{
-		live.OwnClock:     inProcess && subject.RealServer,
+		// A client library in this process reads the real clock.
+		live.OwnClock: inProcess && subject.RealServer,
+		// A lock that uses a Store does not speak the server's protocol itself.
 		live.WireProtocol: inProcess && !subject.RealServer,
-		live.OwnProcess:   inProcess || !live.CanStop,
-		live.Signals:      true,
+		// Only a child process can be paused, and not on every operating system.
+		live.OwnProcess: inProcess || !live.CanStop,
+		// Only applications are sent signals, and they have no random runs.
+		live.Signals: true,
 	}.Check(fault.Forms(e)[0])
 	if err != nil || inProcess {
 		return err
@@ -49,8 +60,10 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 	return ProgramFaultError(e, subject.Program)
 }
 
-// ProgramFaultError returns why faults of kind k cannot affect p, or nil if they can. The wall clock of
-// most programs can be offset, from outside or by themselves; other clock faults need protocol.CanSetClock.
+// ProgramFaultError returns nil if faults of kind k can affect the program p, and otherwise an
+// error that gives the reason. Only clock faults are restricted. The wall clock of most programs
+// can be offset, either through libfaketime or by the program itself. All other clock faults need
+// the capability protocol.CanSetClock.
 func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
 	case fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock):

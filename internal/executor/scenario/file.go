@@ -6,14 +6,17 @@ import (
 	"fmt"
 )
 
-// Encode returns the contents of a scenario file.
+// Encode returns s as indented JSON, which is the format of a scenario file.
 func (s Scenario) Encode() ([]byte, error) {
 	b, err := json.MarshalIndent(s, "", "  ")
 	return append(b, '\n'), err
 }
 
-// Decode decodes and validates a scenario file.
+// Decode parses a scenario file, and checks the result with [Scenario.Validate]. An unknown field
+// is an error.
 func Decode(b []byte) (Scenario, error) {
+	// Read the schema by itself first, so that a file of another version is reported as such, and
+	// not as having an unknown field.
 	var head struct {
 		Schema string `json:"schema"`
 	}

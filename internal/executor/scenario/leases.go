@@ -1,5 +1,8 @@
 package scenario
 
+// This file deals with runs whose clients have different lease settings (Scenario.Leases). It draws
+// those settings, and works out which promises of the subject hold for all clients together.
+
 import (
 	"time"
 
@@ -8,25 +11,31 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Settings returns the lease settings of a client.
+// Settings returns the lease settings of a client: its entry in s.Leases if there is one, and
+// otherwise the scenario's own settings.
 func (s Scenario) Settings(client int) subjects.Settings {
 	l := LeaseSettings{s.TTL, s.RenewEvery, s.PollEvery, s.RequestTimeout}
 	if client < len(s.Leases) {
 		l = s.Leases[client]
 	}
 	return subjects.Settings{
-		TTL: l.TTL.D(), RenewEvery: l.RenewEvery.D(), PollEvery: l.PollEvery.D(),
-		RequestTimeout: l.RequestTimeout.D(), MaxClockDriftPPM: s.MaxClockDriftPPM,
+		TTL:              l.TTL.D(),
+		RenewEvery:       l.RenewEvery.D(),
+		PollEvery:        l.PollEvery.D(),
+		RequestTimeout:   l.RequestTimeout.D(),
+		MaxClockDriftPPM: s.MaxClockDriftPPM,
 	}
 }
 
-// drawLeases returns different settings for each client in some seeds, and nil in the others.
-// Each setting is between half and all of the scenario's.
+// drawLeases returns separate settings for each client with the probability Workload.Spread, and
+// otherwise nil. Each setting is drawn between half and all of its limit. The limit is the
+// scenario's own setting, or less if the client's shorter ttl requires that.
 func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	r := sim.NewRandom(seed)
 	if s.Workload.Spread == 0 || r.Choose("spread", 1000) >= s.Workload.Spread {
 		return nil
 	}
+	// upTo draws a duration between half of limit and limit, but at least minInterval.
 	upTo := func(stream string, limit Duration) Duration {
 		shortest := max(limit/2, Duration(minInterval))
 		return shortest + Duration(r.Choose("spread/"+stream, uint64(max(0, limit-shortest))+1))
@@ -34,6 +43,7 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	leases := make([]LeaseSettings, s.Clients)
 	for i := range leases {
 		l := &leases[i]
+		// A valid ttl is a whole number of milliseconds, and at least minTTL.
 		l.TTL = max(upTo("ttl", s.TTL)/Duration(time.Millisecond)*Duration(time.Millisecond), min(s.TTL, Duration(minTTL)))
 		l.RenewEvery = upTo("renew", min(s.RenewEvery, l.TTL/3))
 		l.PollEvery = upTo("poll", min(s.PollEvery, l.TTL))
@@ -42,9 +52,14 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the subject promises the same lease or hold for the shortest
-// ttl of any client as for the scenario's. Such a constant holds only for the scenario's ttl.
+// promisesFixedLease reports whether the subject's promise ShortestLease or ShortestHold is a
+// constant that does not follow the ttl. It compares the promises for the scenario's ttl with those
+// for the shortest ttl of any client. A constant such as "a lease lasts 10s" was written for the
+// scenario's ttl, and a client with a shorter ttl would break it through no fault of the lock.
+//
+// s.Leases must not be empty.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
+	// Find the client with the shortest ttl.
 	client := 0
 	for i, l := range s.Leases {
 		if l.TTL < s.Leases[client].TTL {
@@ -61,7 +76,9 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestHold, full.ShortestHold)
 }
 
-// Promises returns the promises that subject makes to every client.
+// Promises returns the promises of subject that hold for all clients of the run. Promises depend on
+// the lease settings, so if the clients' settings differ, the result has the weakest form of each
+// promise.
 func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	p := subject.PromisesFor(s.Settings(0))
 	for i := 1; i < len(s.Leases); i++ {
@@ -70,17 +87,26 @@ func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	return p
 }
 
-// commonPromises returns what both a and b promise.
+// commonPromises returns the promises that follow both from a and from b, by taking the weaker
+// value of each field. A guarantee remains only if both make it. An exception that weakens a
+// guarantee, such as FencedOnly, applies if either has it.
 func commonPromises(a, b history.Promises) history.Promises {
 	a.Holders = max(a.Holders, b.Holders)
-	a.ShortestLease, a.ShortestHold = min(a.ShortestLease, b.ShortestLease), min(a.ShortestHold, b.ShortestHold)
+	a.ShortestLease = min(a.ShortestLease, b.ShortestLease)
+	a.ShortestHold = min(a.ShortestHold, b.ShortestHold)
 	a.Release = min(a.Release, b.Release)
 	for _, both := range []struct {
 		a *bool
 		b bool
 	}{
-		{&a.NoRetake, b.NoRetake}, {&a.EndIsFinal, b.EndIsFinal}, {&a.LossNotice, b.LossNotice}, {&a.Tokens, b.Tokens},
-		{&a.KeepsTrying, b.KeepsTrying}, {&a.GrantsFree, b.GrantsFree}, {&a.RenewalOff, b.RenewalOff}, {&a.Exact, b.Exact},
+		{&a.NoRetake, b.NoRetake},
+		{&a.EndIsFinal, b.EndIsFinal},
+		{&a.LossNotice, b.LossNotice},
+		{&a.Tokens, b.Tokens},
+		{&a.KeepsTrying, b.KeepsTrying},
+		{&a.GrantsFree, b.GrantsFree},
+		{&a.RenewalOff, b.RenewalOff},
+		{&a.Exact, b.Exact},
 		{&a.Replicated, b.Replicated},
 	} {
 		*both.a = *both.a && both.b
@@ -90,7 +116,8 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RenewEvery = looser(a.RenewEvery, b.RenewEvery)
 	a.HandOff = looser(a.HandOff, b.HandOff)
 	a.Recovery = looser(a.Recovery, b.Recovery)
-	a.MaxRoundTrip, a.MaxOutage = min(a.MaxRoundTrip, b.MaxRoundTrip), min(a.MaxOutage, b.MaxOutage)
+	a.MaxRoundTrip = min(a.MaxRoundTrip, b.MaxRoundTrip)
+	a.MaxOutage = min(a.MaxOutage, b.MaxOutage)
 	a.MaxQuietRoundTrip = min(a.MaxQuietRoundTrip, b.MaxQuietRoundTrip)
 	a.TryRoundTrips = looser(a.TryRoundTrips, b.TryRoundTrips)
 	a.Fairness = commonFairness(a.Fairness, b.Fairness)
@@ -99,14 +126,17 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RevivesWriters = a.RevivesWriters || b.RevivesWriters
 	a.HandOffRoundTrips = max(a.HandOffRoundTrips, b.HandOffRoundTrips)
 	a.DeadWaiters = max(a.DeadWaiters, b.DeadWaiters)
-	if a.HandOff == 0 { // there is nothing to extend
+	// HandOffRoundTrips and DeadWaiters only extend the limit HandOff, so they mean nothing without
+	// that limit.
+	if a.HandOff == 0 {
 		a.HandOffRoundTrips = 0
 		a.DeadWaiters = 0
 	}
 	return a
 }
 
-// commonFairness returns the order that both a and b promise.
+// commonFairness is like commonPromises, for the promises about the order in which waiters get the
+// lock.
 func commonFairness(a, b history.Fairness) history.Fairness {
 	common := history.Fairness{
 		WaitGrants:  looser(a.WaitGrants, b.WaitGrants),
@@ -114,6 +144,8 @@ func commonFairness(a, b history.Fairness) history.Fairness {
 		StrictOrder: a.StrictOrder && b.StrictOrder,
 		Reserves:    a.Reserves || b.Reserves,
 	}
+	// WaitRoundTrips says from when the promises of order apply, so it is kept only if such a
+	// promise remains.
 	if common.FairAfter > 0 || common.WaitGrants > 0 {
 		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
 	}

@@ -1,5 +1,8 @@
 package scenario
 
+// This file draws fault plans that test the promise MaxOutage: that a holder keeps its lease if it
+// is cut off from the store for at most that long.
+
 import (
 	"slices"
 	"time"
@@ -9,11 +12,17 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// outageSeeds is one in how many seeds tries the promise MaxOutage. Random faults rarely do: most are
-// longer, or overlap.
+// outageSeeds says how often a run gets a plan of outages instead of random faults: for one seed in
+// this many. Random faults rarely test MaxOutage, because most of them last longer than it or
+// overlap with other faults.
 const outageSeeds = 10
 
-// drawOutages returns a plan of outages that a holder must survive, more than a lease apart, or nil.
+// drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
+// random faults instead. p has the subject's promises. Each outage lasts nearly p.MaxOutage. The
+// outages are more than a ttl apart, so that the holder can recover from one before the next
+// begins.
+//
+// A fleet (see crowds.go) gets its plan from drawStalls.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	if s.population(p) == fleet {
 		return s.drawStalls(p)
@@ -22,36 +31,54 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	if p.MaxOutage == 0 || s.Backend != BackendSim || r.Choose("outages", outageSeeds) > 0 {
 		return nil
 	}
+	// Of these three forms of an outage, use the ones that s.Kinds allows.
 	kinds := slices.DeleteFunc([]fault.Fault{
-		{Effect: fault.ErrorReply, Target: fault.Store, Trigger: fault.Trigger{Chance: 1000}}, // requests fail at once
+		// Every request fails at once.
+		{Effect: fault.ErrorReply, Target: fault.Store, Trigger: fault.Trigger{Chance: 1000}},
+		// The store is down.
 		{Effect: fault.StoreDown, Target: fault.Store},
+		// The messages of c0 are held back, and delivered when the outage ends.
 		{Effect: fault.Hold},
 	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Effect) })
 	gap := s.TTL.D() * 3 / 2
 	for at := nearly(r, "outages", gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(r, "outages", gap) {
 		f := kinds[r.Choose("outages", uint64(len(kinds)))]
-		f.Start, f.Duration = at, nearly(r, "outages", p.MaxOutage)
-		plan, at = append(plan, f), f.End()
+		f.Start = at
+		f.Duration = nearly(r, "outages", p.MaxOutage)
+		plan = append(plan, f)
+		at = f.End()
 	}
 	return plan
 }
 
-// nearly draws between three quarters of d and d.
+// nearly draws a duration between three quarters of d and d from the named stream, and rounds it
+// down to whole microseconds.
 func nearly(r fault.Chooser, stream string, d time.Duration) time.Duration {
 	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }
 
-// drawStalls returns a plan in which all requests of a fleet are held back a few times, or nil if that
-// kind of fault is not wanted. With the backlog that it leaves, a stall is an outage that holders must survive.
+// drawStalls returns the plan for a fleet: every four ttls, the network holds back the messages of
+// all clients at once. (These are faults of the network, not stalls of the host.) It returns nil if
+// s.Kinds does not include fault.Hold.
+//
+// When the messages are released, the store has to work off a request of every client. Each fault
+// is shortened by that time, so that the whole outage stays below p.MaxOutage and every holder must
+// survive it.
 func (s Scenario) drawStalls(p history.Promises) (plan fault.Plan) {
 	if !slices.Contains(s.Kinds, fault.Hold) {
 		return nil
 	}
-	r, gap := sim.NewRandom(s.Seed), 4*s.TTL.D()
+	r := sim.NewRandom(s.Seed)
+	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
-			plan = append(plan, fault.Fault{Effect: fault.Hold, Target: client, Trigger: fault.Trigger{Start: at}, Duration: length})
+			plan = append(plan, fault.Fault{
+				Effect:   fault.Hold,
+				Target:   client,
+				Trigger:  fault.Trigger{Start: at},
+				Duration: length,
+			})
 		}
 	}
 	return plan

@@ -4,38 +4,46 @@ import (
 	"time"
 )
 
-// Prologue is a script that precedes the random workload and faults. A run against a server is too short
-// to leave the basic cases to chance: a hand-off, a lock that is held for several leases while a contender
-// waits, a holder that is cut off until the contender has taken over, and a release that comes too late.
+// A Prologue is a fixed script that precedes the random workload and the random faults. A run on a
+// real server is too short to leave the basic cases to chance, so the prologue plays each of them:
+//
+//   - The lock is handed from c0 to c1, and back to c0.
+//   - c0 holds the lock for several ttls while c1 waits. This is the long hold.
+//   - A fault cuts c0 off from the store, for long enough that c1 can take over.
+//   - c0 releases its lease too late, when another client holds the lock.
+//
+// In the diagram, time runs to the right, = means that a client holds the lock, and - that it
+// waits:
 //
 //	                    HoldAt                     HoldAt+HoldFor
 //	c0      |=|    |----|=============[ cut off ]==|    release
 //	c1          |=====|  |---------------------|====
 //	others               random workload ...          |=========|
 type Prologue struct {
-	// HoldAt is when c0 is expected to begin its long hold, in true time since the start of the run. If
-	// it begins later in a live run, for example because programs are slow to start, the faults are
-	// delayed by as much, and Result.Scenario has the times that applied.
+	// HoldAt is the true time at which c0 is expected to begin the long hold. If the hold begins
+	// later, for example because the clients' processes are slow to start, all faults are delayed
+	// by the same amount. The scenario in the run's result then has the delayed times.
 	HoldAt Duration `json:"hold_at"`
-	// HoldFor is how long c0 holds the lock, unless its lease ends first. The fault that cuts it off
-	// is part of the plan.
+	// HoldFor is the length of the long hold, including the time for which c0 is cut off. c0 stops
+	// using the lock earlier if its lease ends. The fault that cuts c0 off is in Scenario.Plan.
 	HoldFor Duration `json:"hold_for"`
-	// ReleaseFor is a fault-free period after the hold. If c0's lease has ended, c0 releases it during
-	// this period, while another client holds the lock. If zero, c0 releases as soon as the lease
-	// ends.
+	// ReleaseFor is the length of a period without faults after the long hold. If the lease of c0
+	// has ended, c0 releases it during this period, while another client holds the lock. If
+	// ReleaseFor is zero, c0 releases as soon as its lease ends.
 	ReleaseFor Duration `json:"release_for,omitzero"`
 }
 
 const (
-	// prologueLeases is the length of the undisturbed hold and of the cut, in leases. A contender that
-	// polls once per lease needs two of them to take over, and an overlap shows in the third.
+	// prologueLeases is the length, in ttls, of each part of the long hold: the part without
+	// faults, and the part in which c0 is cut off. A waiter that polls once per ttl needs two ttls
+	// to take over. The third ttl shows whether c0 still claims the lock after the takeover.
 	prologueLeases = 3
-	// releaseLeases is Prologue.ReleaseFor in leases: time for c0 to reconnect, and for a successor to
-	// get the lock.
+	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
+	// client time to get the lock.
 	releaseLeases = 2
 )
 
-// End returns the time at which the prologue ends, or 0 if o is nil.
+// End returns the true time at which the prologue ends, or 0 if o is nil.
 func (o *Prologue) End() time.Duration {
 	if o == nil {
 		return 0
@@ -43,5 +51,5 @@ func (o *Prologue) End() time.Duration {
 	return o.HoldEnd() + o.ReleaseFor.D()
 }
 
-// HoldEnd returns the time at which the long hold ends.
+// HoldEnd returns the true time at which the long hold ends.
 func (o *Prologue) HoldEnd() time.Duration { return (o.HoldAt + o.HoldFor).D() }

@@ -1,9 +1,3 @@
-// Package scenario describes a run as data: the subject and the backend by name, the lease settings,
-// the workload, the fault plan and the seed. A [Scenario] can be stored as JSON, and simulating it
-// again gives the same run.
-//
-// Start from a partial Scenario, fill in the rest with [Scenario.WithDefaults], and use
-// [Scenario.Draw] to generate everything that depends on a seed. Package harness runs the result.
 package scenario
 
 import (
@@ -24,7 +18,7 @@ import (
 // Schema identifies the format of a scenario file.
 const Schema = "lockproof.scenario/v1"
 
-// BackendSim is the backend whose store is simulated.
+// BackendSim is the name of the backend whose store is simulated.
 const BackendSim = "sim"
 
 // Simulated reports whether a backend runs in the simulator. All other backends run in real time.
@@ -33,72 +27,100 @@ func Simulated(backendName string) bool { return backendName == BackendSim }
 // Duration is a time.Duration that is encoded in JSON as text, such as "10s".
 type Duration = history.Duration
 
-// Scenario contains everything that a run depends on.
+// A Scenario contains everything that a run depends on.
 type Scenario struct {
-	Schema  string `json:"schema"`
+	// Schema identifies the format of the file. It must equal the constant Schema.
+	Schema string `json:"schema"`
+	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
-	// OtherSubject, if set, takes the place of Subject in the clients c1, c3 and so on.
+	// OtherSubject, if not empty, names a second lock. The odd-numbered clients (c1, c3 and so on)
+	// then run OtherSubject instead of Subject.
 	OtherSubject string `json:"other_subject,omitempty"`
-	Backend      string `json:"backend"`
-	Seed         uint64 `json:"seed"`
-	Clients      int    `json:"clients"`
-	Locks        int    `json:"locks"`
-	// AskedFor has the numbers of clients and locks before Draw raised them for a crowd, or is nil.
+	// Backend is the name of the store: BackendSim, or the name of a backend.Kind.
+	Backend string `json:"backend"`
+	// Seed determines all random choices of the run.
+	Seed uint64 `json:"seed"`
+	// Clients is the number of clients.
+	Clients int `json:"clients"`
+	// Locks is the number of distinct locks that the clients use.
+	Locks int `json:"locks"`
+	// AskedFor has the numbers of clients and locks that the user asked for, if Draw has made the
+	// run a crowd or a fleet, which may need more of them (see crowds.go). Otherwise it is nil.
 	AskedFor *Size `json:"asked_for,omitempty"`
-	// Processes reports whether each client runs in its own process, against a server.
+	// Processes is set if each client runs in a child process. That needs a real backend.
 	Processes bool `json:"processes,omitempty"`
 
-	TTL              Duration `json:"ttl"`
-	RenewEvery       Duration `json:"renew_every"`
-	PollEvery        Duration `json:"poll_every"`
-	RequestTimeout   Duration `json:"request_timeout"`
-	MaxClockDriftPPM int64    `json:"max_clock_drift_ppm"`
-	// Leases has per-client settings, if the clients differ. The four durations above are then upper
-	// bounds.
+	// TTL is how long a lease lasts without a renewal.
+	TTL Duration `json:"ttl"`
+	// RenewEvery is the interval at which a holder renews its lease.
+	RenewEvery Duration `json:"renew_every"`
+	// PollEvery is the interval at which a waiting client checks whether the lock is free.
+	PollEvery Duration `json:"poll_every"`
+	// RequestTimeout is how long a client waits for the reply to one request.
+	RequestTimeout Duration `json:"request_timeout"`
+	// MaxClockDriftPPM is the error in the rate of a client's clock that the lock must tolerate, in
+	// parts per million.
+	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
+	// Leases has the settings of each client, or is empty if all clients use the four durations
+	// above. If Leases is not empty, those durations are upper bounds for the clients' settings.
 	Leases []LeaseSettings `json:"leases,omitempty"`
-	// Readers makes half of the acquires shared. Shared holders only read.
+	// Readers makes half of the acquires ask for shared mode. A holder in shared mode reads the
+	// protected resource, but does not write it.
 	Readers bool `json:"readers,omitempty"`
-	// Data makes holders read and write the data stored with the lock.
+	// Data makes holders read and write the data that is stored with the lock.
 	Data bool `json:"data,omitempty"`
-	// Features are those that the subject uses in this run; see subjects.Subject.DrawFeatures.
+	// Features names the optional features that the subject uses in this run; see
+	// subjects.Subject.DrawFeatures.
 	Features []string `json:"features,omitempty"`
 
-	// Prologue, if set, precedes the random workload. Draw sets it for runs against a server.
+	// Prologue, if not nil, is a fixed script that precedes the random workload. Draw sets it for
+	// runs on a real server.
 	Prologue *Prologue `json:"prologue,omitempty"`
-	// Duration is the length of the safety phase, which follows the prologue and has faults. The
-	// liveness phase after it has no faults and lasts LivenessTTLs times the ttl.
-	Duration     Duration `json:"duration"`
-	LivenessTTLs int      `json:"liveness_ttls"`
+	// Duration is the length of the safety phase, which follows the prologue and in which the
+	// random faults are injected.
+	Duration Duration `json:"duration"`
+	// LivenessTTLs is the length of the liveness phase, as a multiple of TTL. That phase follows
+	// the safety phase and has no faults, so the lock must make progress in it.
+	LivenessTTLs int `json:"liveness_ttls"`
 
+	// Workload describes what the clients do in a random run.
 	Workload Workload `json:"workload"`
 
-	// World is the variant of the simulated store. If nil, it is drawn from the seed. Other backends
-	// have none.
+	// World selects how the simulated store and network behave. If it is nil, WithVariant draws it
+	// from the seed. It must be nil for a real backend.
 	World *Variant `json:"world,omitempty"`
-	// Probe, if set, makes the run one probe. The workload, the prologue and the plan are not used.
+	// Probe, if not nil, makes the run a single probe instead of a random run. Workload, Prologue
+	// and Plan are then not used.
 	Probe *script.Probe `json:"probe,omitempty"`
-	// Application is set if the subject is one. The clients are then its replicas, and the run must be a probe.
+	// Application is set if the subject is an application: an unmodified executable that takes a
+	// lock by itself. Each client then runs one copy of the executable, and Probe must be set.
 	Application *subjects.Application `json:"application,omitempty"`
 
-	// Kinds are the kinds of faults from which Plan was drawn. Only Plan has an effect.
+	// Kinds lists the kinds of faults from which Draw generates Plan. A run injects only the faults
+	// in Plan.
 	Kinds []fault.Effect `json:"kinds"`
-	// ClockRatePPM is the fixed rate of all clock-rate faults, or 0 if the rates were drawn.
-	ClockRatePPM int64      `json:"clock_rate_ppm,omitempty"`
-	Plan         fault.Plan `json:"plan"`
+	// ClockRatePPM is the amount of every clock-rate fault, in parts per million. It is 0 if the
+	// amount of each fault was drawn.
+	ClockRatePPM int64 `json:"clock_rate_ppm,omitempty"`
+	// Plan lists the faults to inject, with their times.
+	Plan fault.Plan `json:"plan"`
 
-	// ShrunkFrom is the seed of the run that this scenario was shrunk from, or nil. It has no
-	// effect on the run.
+	// ShrunkFrom is set if this scenario was made by shrinking a failed run, that is, by removing
+	// the parts that the failure does not need. It is the seed of the original run, and has no
+	// effect on this run.
 	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
-// Defaults for a Scenario. The lease settings default to those of lock.Config.
+// The defaults for the fields Duration, Clients and LivenessTTLs of a Scenario. The lease settings
+// take their defaults from lock.Config.
 const (
 	defaultDuration     = 2 * time.Minute
 	DefaultClients      = 5
 	DefaultLivenessTTLs = 6
 )
 
-// WithDefaults returns s with defaults for zero fields.
+// WithDefaults returns s with default values in the fields that are zero. The Workload gets its
+// defaults only if all of its fields are zero.
 func (s Scenario) WithDefaults() Scenario {
 	s.Schema = Schema
 	s.Subject = cmp.Or(s.Subject, reference.Name)
@@ -107,50 +129,67 @@ func (s Scenario) WithDefaults() Scenario {
 	s.Locks = cmp.Or(s.Locks, 1)
 	s.LivenessTTLs = cmp.Or(s.LivenessTTLs, DefaultLivenessTTLs)
 	lease := lock.Config{
-		TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D(), PollEvery: s.PollEvery.D(), MaxClockDriftPPM: s.MaxClockDriftPPM,
+		TTL:              s.TTL.D(),
+		RenewEvery:       s.RenewEvery.D(),
+		PollEvery:        s.PollEvery.D(),
+		MaxClockDriftPPM: s.MaxClockDriftPPM,
 	}.WithDefaults()
 	ttl := lease.TTL
-	s.TTL, s.RenewEvery, s.MaxClockDriftPPM = Duration(ttl), Duration(lease.RenewEvery), lease.MaxClockDriftPPM
+	s.TTL = Duration(ttl)
+	s.RenewEvery = Duration(lease.RenewEvery)
+	s.MaxClockDriftPPM = lease.MaxClockDriftPPM
 	s.PollEvery = Duration(lease.PollEvery)
-	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6) // so that a failed renewal can be repeated in time
+	// The timeout is short enough for a failed renewal to be repeated before the lease ends.
+	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6)
 	s.Duration = cmp.Or(s.Duration, Duration(defaultDuration))
 	if s.Workload == (Workload{}) {
 		s.Workload = Workload{
-			HoldMax: Duration(ttl), ThinkMax: Duration(ttl / 2), EffectEvery: Duration(ttl / 8),
-			Try: 150, GiveUp: 100, WaitLimit: 100, Abandon: 100, Ask: 1000, Renew: 30, Another: 50,
-			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Spread: 500, Shared: 250, Data: 250, Downgrade: 500,
-			Uneven: 400, Crowd: 50,
+			HoldMax:     Duration(ttl),
+			ThinkMax:    Duration(ttl / 2),
+			EffectEvery: Duration(ttl / 8),
+
+			// The remaining fields are probabilities, per mille.
+			Try: 150, GiveUp: 100, WaitLimit: 100, Abandon: 100,
+			Ask: 1000, Renew: 30, Another: 50,
+			Do: 100, Inspect: 50, Close: 20, Parallel: 250, Downgrade: 500,
+			Spread: 500, Shared: 250, Data: 250, Uneven: 400, Crowd: 50,
 		}
 		if slices.Contains(s.Kinds, fault.Crash) {
 			s.Workload.Die = 50
 		}
 		if !Simulated(s.Backend) {
-			// A live run is too slow to cover many seeds, so it has shorter holds and more crashes.
+			// A run in real time is too slow to be repeated for many seeds. Shorter holds and more
+			// crashes fit more hand-offs and takeovers into each run.
 			s.Workload.HoldMax = Duration(ttl / 2)
 			s.Workload.Die *= 3
-			// It may have only one seed, so exercise every feature, with exactly the given ttl.
-			s.Workload.Shared, s.Workload.Data, s.Workload.Spread = 1000, 1000, 0
+			// There may be only one seed, so always use shared mode and the lock's data, and give
+			// every client exactly the ttl that was asked for.
+			s.Workload.Shared = 1000
+			s.Workload.Data = 1000
+			s.Workload.Spread = 0
 		}
 	}
 	return s
 }
 
-// WithLongHolds returns s with holds of up to three leases, so that a fault which outlasts a lease
-// is likely to hit a client that still holds the lock. Call it after WithDefaults.
+// WithLongHolds returns s with holds that last up to three times the ttl. A fault that outlasts a
+// lease is then likely to hit a client that is still using the lock. Call WithLongHolds after
+// WithDefaults.
 func (s Scenario) WithLongHolds() Scenario {
 	s.Workload.HoldMax = 3 * s.TTL
 	return s
 }
 
-// HealAt returns the end of the safety phase, when all faults are healed.
+// HealAt returns the true time at which the safety phase ends. All faults end by then.
 func (s Scenario) HealAt() time.Duration { return s.Prologue.End() + s.Duration.D() }
 
-// Length returns the duration of a run in true time.
+// Length returns the duration of the whole run, up to the end of the liveness phase.
 func (s Scenario) Length() time.Duration {
 	return s.HealAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
 }
 
-// WithFeatures returns subject as it is with the scenario's features.
+// WithFeatures returns the version of subject that uses the features in s.Features. If there are no
+// features, it returns subject unchanged.
 func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, error) {
 	switch {
 	case len(s.Features) == 0:
@@ -169,7 +208,8 @@ func (s Scenario) Label() string {
 	return fmt.Sprintf("seed %d", s.Seed)
 }
 
-// Subjects returns the names of the one or two subjects.
+// Subjects returns the name of the subject, followed by the name of the other subject if there is
+// one.
 func (s Scenario) Subjects() []string {
 	if s.OtherSubject == "" {
 		return []string{s.Subject}
@@ -177,40 +217,47 @@ func (s Scenario) Subjects() []string {
 	return []string{s.Subject, s.OtherSubject}
 }
 
+// hasSubject reports whether the name of either subject begins with prefix.
 func (s Scenario) hasSubject(prefix string) bool {
 	return strings.HasPrefix(s.Subject, prefix) || strings.HasPrefix(s.OtherSubject, prefix)
 }
 
-// CommandPrefix begins the name of a subject that is a command on the host.
+// CommandPrefix begins the name of a subject that is a command on the host. The command starts an
+// adapter, which speaks the subject protocol (docs/reference/subject-protocol.md).
 const CommandPrefix = "exec:"
 
-// ApplicationPrefix begins the name of a subject that is an unmodified program.
+// ApplicationPrefix begins the name of a subject that is an application; see Scenario.Application.
 const ApplicationPrefix = "app:"
 
-// StartsCommand reports whether running the scenario executes a command that it names.
+// StartsCommand reports whether running the scenario executes a command that is written in the
+// scenario itself. Such a scenario should be replayed only if it comes from a trusted source.
 func (s Scenario) StartsCommand() bool {
 	return s.hasSubject(CommandPrefix) || s.Application != nil
 }
 
-// LibraryPrefix begins the name of a subject that is a third-party library linked into the commands.
+// LibraryPrefix begins the name of a subject that is a third-party Go library which is linked into
+// Lockproof's commands.
 const LibraryPrefix = "lib:"
 
-// ImpliesProcesses reports whether the subject's name says that each client is a process.
+// ImpliesProcesses reports whether the subject is of a kind whose clients always run in child
+// processes: a command, an application or a third-party library.
 func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
-// HasteAt returns when hasty profiles begin: two leases before the faults end. Their many turns would
-// take too long to simulate for a whole run.
+// HasteAt returns the true time at which clients with a hasty [Profile] begin to take their very
+// short turns: two ttls before the faults end. They do not begin earlier because simulating so many
+// turns for a whole run would take too long.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
-// Size is the size of a run.
+// Size is the number of clients and the number of locks in a run.
 type Size struct {
 	Clients int `json:"clients"`
 	Locks   int `json:"locks"`
 }
 
-// LeaseSettings are one client's settings. The scenario's own settings are their upper bounds.
+// LeaseSettings are the settings of one client. Each field has the meaning of the Scenario field
+// with the same name, which is its upper bound.
 type LeaseSettings struct {
 	TTL            Duration `json:"ttl"`
 	RenewEvery     Duration `json:"renew_every"`
@@ -218,7 +265,8 @@ type LeaseSettings struct {
 	RequestTimeout Duration `json:"request_timeout"`
 }
 
-// ChangedWorkload returns the settings that differ from the scenario's default workload.
+// ChangedWorkload returns the settings in which s.Workload differs from the workload that
+// WithDefaults would give to s.
 func (s Scenario) ChangedWorkload() []WorkloadSetting {
 	defaults := s
 	defaults.Workload = Workload{}

@@ -1,5 +1,8 @@
 package scenario
 
+// This file checks that a scenario makes sense and that a subject can run it. A scenario may come
+// from a file that somebody has edited, so no field is trusted.
+
 import (
 	"cmp"
 	"errors"
@@ -12,15 +15,21 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// Limits of a scenario. Without minInterval, a retry every nanosecond would make a simulation run forever.
+// Limits on the durations in a scenario.
 const (
+	// minInterval is the shortest renewal interval, poll interval and request timeout. Without this
+	// limit, a client that retried every nanosecond would make a simulation practically endless.
 	minInterval = time.Millisecond
-	minTTL      = 30 * time.Millisecond
+	// minTTL is the shortest ttl.
+	minTTL = 30 * time.Millisecond
+	// maxDuration is the upper limit for the safety phase, and for each duration in the workload
+	// and in the prologue.
 	maxDuration = 30 * 24 * time.Hour
 )
 
-// Validate returns an error if the scenario is invalid for every subject and backend. It does not look
-// up their names, because a recorded scenario may name ones that are not available.
+// Validate returns an error if the scenario is invalid whatever its subject and backend are. It
+// does not check that the subject and the backend exist, because a recorded scenario may name a
+// subject or a backend that this program does not have.
 func (s Scenario) Validate() error {
 	if s.Schema != Schema {
 		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, Schema)
@@ -38,7 +47,9 @@ func (s Scenario) Validate() error {
 	if err := s.validateTimes(); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.validateLeases(), s.Workload.validate(), s.validateVariant(), s.validatePrologue(), s.validateProbe()); err != nil {
+	if err := cmp.Or(
+		s.validateLeases(), s.Workload.validate(), s.validateVariant(), s.validatePrologue(), s.validateProbe(),
+	); err != nil {
 		return err
 	}
 	for _, k := range s.Kinds {
@@ -49,19 +60,23 @@ func (s Scenario) Validate() error {
 	return fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
+// validateTimes checks the scenario's own lease settings and the lengths of its phases.
 func (s Scenario) validateTimes() error {
 	ttl := s.TTL.D()
 	switch {
 	case ttl < minTTL || ttl > 24*time.Hour || ttl%time.Millisecond != 0:
 		return fmt.Errorf("ttl %s must be whole milliseconds between 30ms and 24h", s.TTL)
 	case s.RenewEvery.D() > ttl/3:
-		return fmt.Errorf("ttl %s is shorter than three renewal intervals of %s; the interval must be at least %s and at most ttl/3", s.TTL, s.RenewEvery, minInterval)
+		return fmt.Errorf("ttl %s is shorter than three renewal intervals of %s; "+
+			"the interval must be at least %s and at most ttl/3", s.TTL, s.RenewEvery, minInterval)
 	case s.RenewEvery.D() < minInterval:
-		return fmt.Errorf("renewal interval %s must be at least %s and at most a third of the ttl %s", s.RenewEvery, minInterval, s.TTL)
+		return fmt.Errorf("renewal interval %s must be at least %s and at most a third of the ttl %s",
+			s.RenewEvery, minInterval, s.TTL)
 	case s.PollEvery.D() < minInterval || s.PollEvery.D() > ttl:
 		return fmt.Errorf("poll interval %s must be at least %s and at most the ttl %s", s.PollEvery, minInterval, s.TTL)
 	case s.RequestTimeout.D() < minInterval || s.RequestTimeout.D() > ttl:
-		return fmt.Errorf("request timeout %s must be at least %s and at most the ttl %s", s.RequestTimeout, minInterval, s.TTL)
+		return fmt.Errorf("request timeout %s must be at least %s and at most the ttl %s",
+			s.RequestTimeout, minInterval, s.TTL)
 	case s.MaxClockDriftPPM < 1 || s.MaxClockDriftPPM > 500_000:
 		return fmt.Errorf("max clock drift %d ppm must be between 1 and 500000", s.MaxClockDriftPPM)
 	case s.Duration <= 0 || s.Duration.D() > maxDuration:
@@ -72,7 +87,8 @@ func (s Scenario) validateTimes() error {
 	return nil
 }
 
-// ValidateFor is like Validate, but also checks that subject is the scenario's and can run it.
+// ValidateFor is like Validate, but also checks that subject is the subject that the scenario
+// names, and that it can run with the scenario's features, settings, faults and backend.
 func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
 	case subject.New == nil && subject.Program == nil && subject.Application == nil:
@@ -107,7 +123,8 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	case subject.Program == nil && s.Processes:
 		return fmt.Errorf("subject %s is not a program, so its clients cannot run as separate processes", s.Subject)
 	case subject.RealServer && Simulated(s.Backend):
-		return fmt.Errorf("subject %s needs a real server: it uses its own client library, which cannot connect to the simulator", s.Subject)
+		return fmt.Errorf("subject %s needs a real server: "+
+			"it uses its own client library, which cannot connect to the simulator", s.Subject)
 	case s.World != nil && s.World.PreemptEvery > 0 && !subject.Preemptible:
 		return fmt.Errorf("world: preempt_every %d: %s may hold a mutex while it reads the clock, and would block forever",
 			s.World.PreemptEvery, s.Subject)
@@ -115,13 +132,16 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	return nil
 }
 
+// validateProbe checks s.Probe, and that the rest of the scenario suits a probe.
 func (s Scenario) validateProbe() error {
 	switch {
 	case s.Probe == nil && s.Application != nil:
 		return errors.New("application: can only be probed")
 	case s.Probe == nil:
 		return nil
-	case s.Application != nil: // package replica knows its scripts
+	case s.Application != nil:
+		// The probe's script is not checked here, because the scripts for applications are defined
+		// in internal/workload/replica.
 		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
@@ -134,7 +154,7 @@ func (s Scenario) validateProbe() error {
 	return nil
 }
 
-// validateSettings returns an error if the subject rejects the settings of a client.
+// validateSettings returns an error if the subject rejects the lease settings of any client.
 func (s Scenario) validateSettings(subject subjects.Subject) error {
 	if subject.ValidateSettings == nil {
 		return nil
@@ -147,13 +167,18 @@ func (s Scenario) validateSettings(subject subjects.Subject) error {
 	return nil
 }
 
+// validateLeases checks the per-client settings in s.Leases.
 func (s Scenario) validateLeases() error {
 	if len(s.Leases) != 0 && len(s.Leases) != s.Clients {
 		return fmt.Errorf("leases: %d given for %d clients; there must be one per client, or none", len(s.Leases), s.Clients)
 	}
 	for i, l := range s.Leases {
+		// A client's settings must be valid as the settings of a whole scenario.
 		one := s
-		one.TTL, one.RenewEvery, one.PollEvery, one.RequestTimeout = l.TTL, l.RenewEvery, l.PollEvery, l.RequestTimeout
+		one.TTL = l.TTL
+		one.RenewEvery = l.RenewEvery
+		one.PollEvery = l.PollEvery
+		one.RequestTimeout = l.RequestTimeout
 		if err := one.validateTimes(); err != nil {
 			return fmt.Errorf("leases of c%d: %w", i, err)
 		}
@@ -165,6 +190,7 @@ func (s Scenario) validateLeases() error {
 	return nil
 }
 
+// validateVariant checks s.World, which may be nil.
 func (s Scenario) validateVariant() error {
 	v := s.World
 	switch {
@@ -198,6 +224,7 @@ func (s Scenario) validateVariant() error {
 	return nil
 }
 
+// validatePrologue checks s.Prologue, which may be nil.
 func (s Scenario) validatePrologue() error {
 	switch o := s.Prologue; {
 	case o == nil:
@@ -207,7 +234,8 @@ func (s Scenario) validatePrologue() error {
 	case s.Clients < 2:
 		return errors.New("prologue: needs at least 2 clients")
 	case min(o.HoldAt, o.HoldFor, o.ReleaseFor) < 0 || max(o.HoldAt, o.HoldFor, o.ReleaseFor).D() > maxDuration:
-		return fmt.Errorf("prologue: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h", o.HoldAt, o.HoldFor, o.ReleaseFor)
+		return fmt.Errorf("prologue: hold_at %s, hold_for %s and release_for %s must be between 0 and 720h",
+			o.HoldAt, o.HoldFor, o.ReleaseFor)
 	}
 	return nil
 }

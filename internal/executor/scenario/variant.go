@@ -4,35 +4,45 @@ import (
 	"time"
 )
 
-// Variant selects the behavior of the simulated store and scheduler. Every variant satisfies the
-// contracts of lock.Store, lock.Watcher and lock.Scanner, so a lock must work with all of them.
+// A Variant selects how the simulated store, network and scheduler behave. Real stores differ in
+// these ways. Every variant satisfies the contracts of lock.Store, lock.Watcher and lock.Scanner,
+// so a correct lock must work with all of them.
 type Variant struct {
-	// Watch enables watches.
+	// Watch makes the store a lock.Watcher, so that a client can wait for a record to change
+	// instead of polling it.
 	Watch bool `json:"watch"`
-	// ConflictReturnsCurrent makes a conflict return the current record.
+	// ConflictReturnsCurrent makes a failed compare-and-swap return the current record with its
+	// error, which saves the client a read.
 	ConflictReturnsCurrent bool `json:"conflict_returns_current"`
-	// RevisionsPerKey counts revisions per key, so the same revision can occur under many keys.
+	// RevisionsPerKey makes the store count revisions separately for each key, so that the same
+	// revision can occur under many keys.
 	RevisionsPerKey bool `json:"revisions_per_key"`
-	// Retry is the time after which the SDK resends a request that got no response, so that a write
-	// can conflict with itself. Zero disables retries.
+	// Retry is the time after which the store's simulated SDK resends a request that got no reply.
+	// A write can then conflict with its own first copy. Zero disables retries.
 	Retry Duration `json:"sdk_retry"`
-	// WatchLag bounds both the delay of a watch and the age of the record it returns. If zero, a watch
-	// returns the current record at once.
+	// WatchLag is the upper limit both for how late a watch reports a change and for how old the
+	// record that it returns may be. If WatchLag is zero, a watch returns the current record at
+	// once.
 	WatchLag Duration `json:"watch_lag"`
-	// ScanSpread bounds the time between the moments at which a scan reads its keys. If zero, a scan is a
-	// snapshot.
+	// ScanSpread is the longest time between the moments at which one scan reads its different
+	// keys. If ScanSpread is zero, a scan reads all keys at the same moment.
 	ScanSpread Duration `json:"scan_spread,omitzero"`
-	// PreemptEvery, if not zero, preempts a task at about one in that many clock reads.
+	// PreemptEvery makes the scheduler suspend a goroutine briefly just after it has read the
+	// clock, on average once in this many reads. The reading is then out of date when the goroutine
+	// uses it. Zero disables preemption.
 	PreemptEvery int `json:"preempt_every"`
-	// Clients describes the first clients. The others are near the store and have no profile.
+	// Clients describes the clients by their index. It may be shorter than the number of clients. A
+	// client without an entry is near the store and has no Profile.
 	Clients []Client `json:"clients,omitempty"`
-	// Handshake is the number of round trips that opening a connection takes.
+	// Handshake is the number of round trips that it takes to open a connection.
 	Handshake int `json:"handshake,omitempty"`
-	// ServiceTime is how long the store works on each request, while the others wait.
+	// ServiceTime is how long the store works on each request. It serves one request at a time, so
+	// other requests wait meanwhile. Zero means that the store is infinitely fast.
 	ServiceTime Duration `json:"service_time,omitzero"`
 }
 
-// Client returns the description of a client. v may be nil.
+// Client returns the description of the client with the given index. It returns the zero Client if
+// v is nil or has no entry for that client.
 func (v *Variant) Client(client int) Client {
 	if v == nil || client >= len(v.Clients) {
 		return Client{}
@@ -40,7 +50,7 @@ func (v *Variant) Client(client int) Client {
 	return v.Clients[client]
 }
 
-// MaxDistance returns the distance of the farthest client. v may be nil.
+// MaxDistance returns the greatest Client.Distance of any client, or 0 if v is nil.
 func (v *Variant) MaxDistance() (d time.Duration) {
 	if v != nil {
 		for _, p := range v.Clients {

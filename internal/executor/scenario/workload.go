@@ -8,54 +8,73 @@ import (
 	"time"
 )
 
-// Workload describes what the clients do. In each turn a client thinks, acquires a lock, holds it and
-// releases it. Probabilities are per mille.
+// A Workload describes what the clients of a random run do. Each client takes one turn after
+// another. In a turn, the client sleeps ("thinks"), acquires a lock, holds it and releases it.
+// While it holds the lock, it repeatedly accesses the resource that the lock protects.
+//
+// All fields of type uint64 are probabilities per mille: 0 means never, and 1000 means always.
 type Workload struct {
-	// HoldMax and ThinkMax bound how long a client holds the lock, and how long it sleeps before the
-	// next acquire. Both times are drawn for each turn.
-	HoldMax  Duration `json:"hold_max"`
+	// HoldMax is the longest time for which a client holds the lock in an ordinary turn. The actual
+	// time is drawn for each turn.
+	HoldMax Duration `json:"hold_max"`
+	// ThinkMax is the longest time for which a client sleeps before a turn. The actual time is
+	// drawn for each turn.
 	ThinkMax Duration `json:"think_max"`
-	// Try is the probability that an acquire does not wait.
+	// Try is the probability that an acquire fails at once if the lock is held, instead of waiting.
 	Try uint64 `json:"try_permille"`
-	// GiveUp and WaitLimit are the probabilities that a waiting acquire is cancelled after a while,
-	// and that it has a wait limit.
-	GiveUp    uint64 `json:"give_up_permille"`
+	// GiveUp is the probability that the context of a waiting acquire is canceled after a while.
+	GiveUp uint64 `json:"give_up_permille"`
+	// WaitLimit is the probability that a waiting acquire is given a time limit, through
+	// subjects.Options.WaitLimit.
 	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
-	// Abandon is the probability that a lease is not renewed and is held past its expiry. Half of
-	// those leases are never released.
+	// Abandon is the probability that a client acquires a lease without renewal, and keeps it until
+	// it expires. Half of these leases are never released.
 	Abandon uint64 `json:"abandon_permille"`
-	// Die is the probability that a holder crashes at a random moment and restarts.
+	// Die is the probability that a holder crashes at a random moment of its hold, and later
+	// restarts.
 	Die uint64 `json:"die_permille"`
-	// Ask, Renew and Another are the probabilities, at each access, that the holder queries the
-	// remaining validity of its lease, renews it manually, and acquires a second lock.
-	Ask     uint64 `json:"ask_permille,omitempty"`
-	Renew   uint64 `json:"renew_permille,omitempty"`
+	// Ask is the probability that a holder asks whether its lease is still valid before it accesses
+	// the resource.
+	Ask uint64 `json:"ask_permille,omitempty"`
+	// Renew is the probability that a holder renews its lease manually after an access.
+	Renew uint64 `json:"renew_permille,omitempty"`
+	// Another is the probability that a holder acquires a second lock after an access.
 	Another uint64 `json:"another_permille,omitempty"`
-	// Do, Inspect and Close are the probabilities that a turn runs a function under the lock, first
-	// looks up the holder, and closes and reopens the client.
-	Do      uint64 `json:"do_permille,omitempty"`
+	// Do is the probability that a turn passes a function to the lock's Do method (subjects.Doer),
+	// instead of acquiring and releasing the lock itself.
+	Do uint64 `json:"do_permille,omitempty"`
+	// Inspect is the probability that a turn begins by looking up who holds the lock.
 	Inspect uint64 `json:"inspect_permille,omitempty"`
-	Close   uint64 `json:"close_permille,omitempty"`
-	// Parallel is the probability that a process uses its client from two or three goroutines.
+	// Close is the probability that, instead of taking a turn, a client closes its Locker and opens
+	// a new one.
+	Close uint64 `json:"close_permille,omitempty"`
+	// Parallel is the probability that a client, each time it starts, takes turns from two or three
+	// goroutines that share one Locker.
 	Parallel uint64 `json:"parallel_permille,omitempty"`
-	// Spread is the probability that a run has per-client settings (Scenario.Leases).
+	// Spread is the probability that the clients of a run have different lease settings
+	// (Scenario.Leases).
 	Spread uint64 `json:"spread_permille,omitempty"`
-	// Uneven is the probability that a simulated run has far clients, a slow store or slow
-	// connections (Variant.Clients), if the subject promises to cope with them.
+	// Uneven is the probability that a simulated run has clients far from the store, a slow store,
+	// or connections that are slow to open. It applies only to a subject that promises to keep its
+	// leases over slow round trips.
 	Uneven uint64 `json:"uneven_permille,omitempty"`
-	// Crowd is the probability that such a run has between 8 and 32 clients, however few were asked for.
-	// They contend for the same locks, or each has its own on a store of finite speed.
+	// Crowd is the probability that a simulated run has between 8 and 32 clients, even if fewer
+	// were asked for; see crowds.go. It applies to the same subjects as Uneven.
 	Crowd uint64 `json:"crowd_permille,omitempty"`
-	// Shared is the probability that a run has shared acquires (Scenario.Readers).
+	// Shared is the probability that a run includes acquires in shared mode (Scenario.Readers).
 	Shared uint64 `json:"shared_permille,omitempty"`
-	// Data is the probability that a run uses the lock's data (Scenario.Data).
+	// Data is the probability that the holders in a run use the data that is stored with the lock
+	// (Scenario.Data).
 	Data uint64 `json:"data_permille,omitempty"`
-	// Downgrade is the probability that a writer downgrades to a reader before it releases.
+	// Downgrade is the probability that an exclusive holder converts its lease to shared mode
+	// before it releases the lock.
 	Downgrade uint64 `json:"downgrade_permille,omitempty"`
-	// EffectEvery is how often a holder reads and writes the resource.
+	// EffectEvery is the approximate interval at which a holder reads and writes the protected
+	// resource.
 	EffectEvery Duration `json:"effect_every"`
 }
 
+// validate returns an error if a duration or a probability is out of range.
 func (w Workload) validate() error {
 	for _, d := range []struct {
 		name  string
@@ -67,45 +86,70 @@ func (w Workload) validate() error {
 	}
 	for _, s := range WorkloadSettings() {
 		if s.chance != nil && *s.chance(&w) > 1000 {
-			return fmt.Errorf("workload: %s_permille %d must be between 0 and 1000", strings.ReplaceAll(s.Name, "-", "_"), *s.chance(&w))
+			return fmt.Errorf("workload: %s_permille %d must be between 0 and 1000",
+				strings.ReplaceAll(s.Name, "-", "_"), *s.chance(&w))
 		}
 	}
 	return nil
 }
 
-// WorkloadSetting gives access to one field of a Workload as text, for the command line.
+// A WorkloadSetting reads and writes one field of a Workload as text, for use on the command line.
 type WorkloadSetting struct {
-	// Name identifies the setting, and Usage describes it.
-	Name, Usage string
-	// Exactly one of these is set and returns a pointer to the field.
+	// Name identifies the setting on the command line.
+	Name string
+	// Usage describes the setting in the help text.
+	Usage string
+	// duration returns a pointer to the field if the field is a duration. Otherwise it is nil.
 	duration func(*Workload) *Duration
-	chance   func(*Workload) *uint64 // per mille
+	// chance returns a pointer to the field if the field is a probability. Otherwise it is nil.
+	chance func(*Workload) *uint64
 }
 
 // WorkloadSettings returns a setting for every field of Workload.
 func WorkloadSettings() []WorkloadSetting {
 	return []WorkloadSetting{
-		{"hold", "longest time that a client holds a lock", func(w *Workload) *Duration { return &w.HoldMax }, nil},
-		{"think", "longest time between a release and the next acquire", func(w *Workload) *Duration { return &w.ThinkMax }, nil},
-		{"effect-every", "interval between accesses to the protected resource", func(w *Workload) *Duration { return &w.EffectEvery }, nil},
-		{"try", "share of acquires that do not wait", nil, func(w *Workload) *uint64 { return &w.Try }},
-		{"give-up", "share of waiting acquires that are cancelled after a while", nil, func(w *Workload) *uint64 { return &w.GiveUp }},
-		{"abandon", "share of grants that are not renewed, and held past their expiry", nil, func(w *Workload) *uint64 { return &w.Abandon }},
-		{"die", "share of grants whose holder crashes", nil, func(w *Workload) *uint64 { return &w.Die }},
-		{"wait-limit", "share of waiting acquires with a wait limit", nil, func(w *Workload) *uint64 { return &w.WaitLimit }},
-		{"ask", "share of accesses at which a holder queries the validity of its lease", nil, func(w *Workload) *uint64 { return &w.Ask }},
-		{"renew", "share of accesses at which a holder renews its lease manually", nil, func(w *Workload) *uint64 { return &w.Renew }},
-		{"another", "share of accesses at which a holder acquires a second lock", nil, func(w *Workload) *uint64 { return &w.Another }},
-		{"do", "share of turns that run a function under the lock", nil, func(w *Workload) *uint64 { return &w.Do }},
-		{"inspect", "share of turns that first look up the holder", nil, func(w *Workload) *uint64 { return &w.Inspect }},
-		{"close", "share of turns that close the client and open another", nil, func(w *Workload) *uint64 { return &w.Close }},
-		{"parallel", "share of processes that use their client from several goroutines", nil, func(w *Workload) *uint64 { return &w.Parallel }},
-		{"spread", "share of runs whose clients have different lease settings", nil, func(w *Workload) *uint64 { return &w.Spread }},
-		{"uneven", "share of simulated runs with far clients or a slow store", nil, func(w *Workload) *uint64 { return &w.Uneven }},
-		{"crowd", "share of simulated runs with 8 to 32 clients, or on a busy store", nil, func(w *Workload) *uint64 { return &w.Crowd }},
-		{"shared", "share of runs in which half of the acquires are shared", nil, func(w *Workload) *uint64 { return &w.Shared }},
-		{"data", "share of runs whose holders use the data stored with the lock", nil, func(w *Workload) *uint64 { return &w.Data }},
-		{"downgrade", "share of writers that downgrade to readers, if the lock supports it", nil, func(w *Workload) *uint64 { return &w.Downgrade }},
+		{Name: "hold", Usage: "longest time that a client holds a lock",
+			duration: func(w *Workload) *Duration { return &w.HoldMax }},
+		{Name: "think", Usage: "longest time between a release and the next acquire",
+			duration: func(w *Workload) *Duration { return &w.ThinkMax }},
+		{Name: "effect-every", Usage: "interval between accesses to the protected resource",
+			duration: func(w *Workload) *Duration { return &w.EffectEvery }},
+		{Name: "try", Usage: "share of acquires that do not wait",
+			chance: func(w *Workload) *uint64 { return &w.Try }},
+		{Name: "give-up", Usage: "share of waiting acquires that are cancelled after a while",
+			chance: func(w *Workload) *uint64 { return &w.GiveUp }},
+		{Name: "abandon", Usage: "share of grants that are not renewed, and held past their expiry",
+			chance: func(w *Workload) *uint64 { return &w.Abandon }},
+		{Name: "die", Usage: "share of grants whose holder crashes",
+			chance: func(w *Workload) *uint64 { return &w.Die }},
+		{Name: "wait-limit", Usage: "share of waiting acquires with a wait limit",
+			chance: func(w *Workload) *uint64 { return &w.WaitLimit }},
+		{Name: "ask", Usage: "share of accesses at which a holder queries the validity of its lease",
+			chance: func(w *Workload) *uint64 { return &w.Ask }},
+		{Name: "renew", Usage: "share of accesses at which a holder renews its lease manually",
+			chance: func(w *Workload) *uint64 { return &w.Renew }},
+		{Name: "another", Usage: "share of accesses at which a holder acquires a second lock",
+			chance: func(w *Workload) *uint64 { return &w.Another }},
+		{Name: "do", Usage: "share of turns that run a function under the lock",
+			chance: func(w *Workload) *uint64 { return &w.Do }},
+		{Name: "inspect", Usage: "share of turns that first look up the holder",
+			chance: func(w *Workload) *uint64 { return &w.Inspect }},
+		{Name: "close", Usage: "share of turns that close the client and open another",
+			chance: func(w *Workload) *uint64 { return &w.Close }},
+		{Name: "parallel", Usage: "share of processes that use their client from several goroutines",
+			chance: func(w *Workload) *uint64 { return &w.Parallel }},
+		{Name: "spread", Usage: "share of runs whose clients have different lease settings",
+			chance: func(w *Workload) *uint64 { return &w.Spread }},
+		{Name: "uneven", Usage: "share of simulated runs with far clients or a slow store",
+			chance: func(w *Workload) *uint64 { return &w.Uneven }},
+		{Name: "crowd", Usage: "share of simulated runs with 8 to 32 clients, or on a busy store",
+			chance: func(w *Workload) *uint64 { return &w.Crowd }},
+		{Name: "shared", Usage: "share of runs in which half of the acquires are shared",
+			chance: func(w *Workload) *uint64 { return &w.Shared }},
+		{Name: "data", Usage: "share of runs whose holders use the data stored with the lock",
+			chance: func(w *Workload) *uint64 { return &w.Data }},
+		{Name: "downgrade", Usage: "share of writers that downgrade to readers, if the lock supports it",
+			chance: func(w *Workload) *uint64 { return &w.Downgrade }},
 	}
 }
 
@@ -117,7 +161,8 @@ func (s WorkloadSetting) Kind() string {
 	return "percent"
 }
 
-// Text returns the field's value in the syntax of Set: "2.5s" or "0.5%".
+// Text returns the value of the setting's field in w, in the syntax that Set accepts, such as
+// "2.5s" or "0.5%".
 func (s WorkloadSetting) Text(w *Workload) string {
 	if s.duration != nil {
 		return s.duration(w).String()
@@ -125,8 +170,9 @@ func (s WorkloadSetting) Text(w *Workload) string {
 	return fmt.Sprintf("%g%%", float64(*s.chance(w))/10)
 }
 
-// Set parses and sets the value: a duration greater than 0, or a percentage in steps of 0.1%.
-// Zero needs no percent sign.
+// Set parses text and stores the value in the setting's field of w. A duration must be greater than
+// 0. A probability is written as a percentage in steps of 0.1%, and needs the percent sign unless
+// it is zero.
 func (s WorkloadSetting) Set(w *Workload, text string) error {
 	if s.duration != nil {
 		d, err := time.ParseDuration(text)

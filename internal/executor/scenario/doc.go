@@ -1,0 +1,32 @@
+// Package scenario describes a run as data: the names of the subject and the backend, the lease
+// settings, the workload, the faults and the seed. A [Scenario] can be stored as JSON, and
+// simulating it again gives exactly the same run. Package executor runs scenarios.
+//
+// Begin with [Scenario], in scenario.go. To make one, set the fields that matter, fill in the rest
+// with [Scenario.WithDefaults], and call [Scenario.Draw] to generate everything that depends on the
+// seed.
+//
+// # The phases of a random run
+//
+// A scenario describes either one probe or a random run. A random run has up to three phases:
+//
+//	| prologue | safety phase, with faults | liveness phase, without faults |
+//	0                                    HealAt                           Length
+//
+// Only a run on a real server has a [Prologue]. These times are true times: they count from the
+// start of the run, on a clock that no fault affects.
+//
+// # Terms
+//
+//   - Clients are numbered from 0, and are named c0, c1 and so on.
+//   - A turn is one cycle of a client: it waits ("thinks"), acquires a lock, holds it and releases
+//     it. The [Workload] gives the lengths and the probabilities of these steps.
+//   - The plan is the list of faults that a run injects, with their times.
+//   - A [Variant] selects how the simulated store and network behave.
+//   - A [Profile] makes one simulated client depart from the workload.
+//   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
+//     survives; see history.Promises.
+//   - To draw a value is to choose it pseudo-randomly from the seed. Each kind of choice has its
+//     own named stream of numbers, so that it does not depend on the other kinds. Renaming a
+//     stream, or changing the order of its draws, changes the run of every seed.
+package scenario
