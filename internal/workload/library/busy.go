@@ -1,5 +1,9 @@
 package library
 
+// This file plays script.VerbBusy, which makes a call while the same client has another call in
+// flight. That shows bugs of libraries with a pool of connections, such as a release that is sent
+// on another connection than the one that holds the lock.
+
 import (
 	"errors"
 	"slices"
@@ -12,10 +16,12 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// whileBusy runs call while the victim has a try of another lock in flight. The request of that try is delayed, so
-// a pool must give call another connection. The history has the delay as a fault, since it may exceed a timeout.
+// whileBusy runs call while the victim has a try of another lock in flight. The request of the try
+// is delayed and occupies its connection, so a pool must use another connection for call. The delay
+// is recorded in the history as a fault, because it may make a request time out.
 func (p *player) whileBusy(call func()) {
-	p.warmUp() // or that turn would meet the delay
+	// Warm up first, so that the delay does not hit a request of the warm-up.
+	p.warmUp()
 	if p.halted() {
 		return
 	}
@@ -24,22 +30,26 @@ func (p *player) whileBusy(call func()) {
 		delayed.Store(true)
 		p.Notify()
 	})
-	if errors.Is(err, errors.ErrUnsupported) { // without requests, there are no connections either
+	if errors.Is(err, errors.ErrUnsupported) {
+		// A lock that sends no requests has no connection to occupy.
 		call()
 		return
 	} else if err != nil {
 		p.fail(err)
 		return
 	}
-	other := p.startOn(max(2, len(p.locks)), victim, trying) // neither of a sequence's own locks
+	// The try is of a new lock. A sequence uses the locks 0 and 1 for its own calls.
+	other := p.startOn(max(2, len(p.locks)), victim, trying)
 	p.await(p.brief(), func() bool { return delayed.Load() || !waiting(other) })
 	p.wasBusy = true
 	since := p.Now()
+	// A second task ends the delay, because call may be stuck behind the delayed request.
 	join := p.Go(func() {
 		p.awaitOvertaking(since, returned.Load)
 		err = end()
 		p.Await(p.Expiry, none(waiting, other))
-		if holding(other) { // call may wait for its connection
+		if holding(other) {
+			// The lease may occupy the connection for which call is waiting.
 			other.Call(history.OpRelease)
 		}
 	})
@@ -52,8 +62,10 @@ func (p *player) whileBusy(call func()) {
 	p.release(other)
 }
 
-// awaitOvertaking waits until a call has returned that began at a true time, behind a delayed request. A client with
-// one connection or thread cannot get that far, so the wait is short unless the client is seen to use another.
+// awaitOvertaking waits until returned reports that the victim's call has returned. The call began
+// at the time since, while an earlier request was delayed. In a client with a single connection or
+// thread, the call cannot return during the delay, so the wait is short. It is repeated once if a
+// later request has reached the server, because the call is then making progress.
 func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
 	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {

@@ -1,5 +1,9 @@
 package library
 
+// This file has the calls that the clients make, and the waits for their results. An acquire is an
+// *executor.Acquisition, which also stands for the lease once the lock is granted. All methods do
+// nothing once the player has halted; see player.
+
 import (
 	"time"
 
@@ -10,10 +14,11 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The options of exclusive acquires.
+// The options of an exclusive acquire that waits for the lock, and of one that only tries it.
 var blocking, trying = subjects.Options{}, subjects.Options{Try: true}
 
-// startOn begins an acquire of the lock with an index, and returns at once.
+// startOn makes a client begin an acquire, and returns without waiting for the result. lock is an
+// index into p.locks, which grows as needed. startOn returns nil if the player has halted.
 func (p *player) startOn(lock, client int, o subjects.Options) *executor.Acquisition {
 	if client == victim {
 		p.warmUp()
@@ -27,17 +32,19 @@ func (p *player) startOn(lock, client int, o subjects.Options) *executor.Acquisi
 	a := p.Start(client, p.locks[lock], o)
 	p.all = append(p.all, a)
 	if client < script.Roles {
-		p.ofRoles, p.of[client] = append(p.ofRoles, a), append(p.of[client], a)
+		p.ofRoles = append(p.ofRoles, a)
+		p.of[client] = append(p.of[client], a)
 	}
 	return a
 }
 
-// start is like startOn, for the first lock.
+// start is like startOn, for the first lock, which is the one under test.
 func (p *player) start(client int, o subjects.Options) *executor.Acquisition {
 	return p.startOn(0, client, o)
 }
 
-// startAs is like start, for a holder whose later calls are on this acquire.
+// startAs is like start, for a holder of a sequence. It remembers the acquire, so that the holder's
+// later calls, such as a release, are made on it.
 func (p *player) startAs(h script.Holder, o subjects.Options) *executor.Acquisition {
 	a := p.start(h.Role(), o)
 	if a != nil {
@@ -46,10 +53,11 @@ func (p *player) startAs(h script.Holder, o subjects.Options) *executor.Acquisit
 	return a
 }
 
-// rival returns the acquire with which the contender competes with the victim.
+// rival returns the contender's latest acquire as the holder script.B, or nil if there is none.
 func (p *player) rival() *executor.Acquisition { return p.holders[script.B] }
 
-// warmUp lets the victim take its first turn, if it has a new process.
+// warmUp lets a victim that was restarted acquire and release a separate lock once, so that the new
+// process is connected before its calls are timed. It does nothing for any other victim.
 func (p *player) warmUp() {
 	if p.cold && !p.halted() {
 		p.cold = false
@@ -57,22 +65,24 @@ func (p *player) warmUp() {
 	}
 }
 
-// acquire makes a blocking acquire, and awaits its grant.
+// acquire makes a blocking acquire of the first lock, and waits until it is granted.
 func (p *player) acquire(client int) *executor.Acquisition {
 	a := p.start(client, blocking)
 	p.awaitGrant(a)
 	return a
 }
 
-// try makes an acquire that does not wait for the lock.
+// try makes an acquire of the first lock that is refused if the lock is held, and waits for the
+// result.
 func (p *player) try(client int) *executor.Acquisition {
 	a := p.start(client, trying)
 	p.finish(a)
 	return a
 }
 
-// insist repeats the acquires whenever they fail, until one is granted or no time is left. It reports whether
-// the time was enough.
+// insist waits until one acquire of the set is granted, or left returns no more time. Meanwhile
+// each blocking acquire that fails is repeated, as an application would repeat it. insist returns
+// false if the time ran out, or the player halted, while acquires were still waiting.
 func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
@@ -86,31 +96,42 @@ func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition)
 	return done()
 }
 
-// awaitGrant insists for as long as a correct lock may need, and aborts the probe if that is not enough.
+// awaitGrant waits until one acquire of the set is granted, for as long as a correct lock may need.
+// If no grant comes, it aborts the probe.
 func (p *player) awaitGrant(set ...*executor.Acquisition) {
 	if !p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set)))), set...) {
 		p.abort("an acquire was not granted in time, but the lock may have been held")
 	}
 }
 
-// awaitTakeover insists for as long as it takes to get the lock from a holder that does not renew.
+// awaitTakeover waits until one acquire of the set is granted, for as long as it takes to get the
+// lock from a holder that does not renew. Unlike awaitGrant, it lets the probe go on without a
+// grant, because the holder may rightly have kept the lock.
 func (p *player) awaitTakeover(set ...*executor.Acquisition) { p.insist(p.Timer(p.Expiry), set...) }
 
-// awaitQueued waits briefly until a has returned, or has become a waiter. It may wait for a local mutex, and send nothing.
+// awaitQueued waits briefly until the acquire a has returned, or has become a waiter for the lock.
+// Both of its waits may run out, because a waiter need not poll, and may send nothing at all if it
+// waits for a mutex inside its own process.
 func (p *player) awaitQueued(a *executor.Acquisition) {
+	// Wait for the first request.
 	p.await(p.brief(), func() bool {
 		s := a.Status()
 		sent := s.Asked > 0 && (!p.SendsRequests() || len(p.requests(s.Client, s.Asked)) > 0)
 		return sent || !waiting(a)
 	})
+	// Wait for a repeated request, which shows that the first attempt was refused.
 	p.wait(p.brief(), func() bool {
 		s := a.Status()
 		return !waiting(a) || s.Asked > 0 && p.polled(s.Client, s.Asked)
 	})
 }
 
-// finish waits until all calls have returned, and aborts the probe if one hangs. During a fault any call may be
-// blocked, for example by the victim's open transaction, so it is awaited again afterwards.
+// finish waits until all calls on the acquires of the set have returned, and aborts the probe if a
+// call hangs.
+//
+// While a fault lasts, a call may be blocked through no error of the library, for example by a
+// transaction that the victim has left open. finish then gives up without aborting, and the call is
+// awaited again after the fault.
 func (p *player) finish(set ...*executor.Acquisition) {
 	if p.stage == afterScript && p.fault.armed() {
 		p.wait(p.Expiry, none(busy, set...))
@@ -122,7 +143,7 @@ func (p *player) finish(set ...*executor.Acquisition) {
 	}
 }
 
-// begin begins a call on each lease, and returns at once.
+// begin begins the call op on the lease of each acquire, and does not wait for the results.
 func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
 	for _, a := range set {
 		if !p.halted() {
@@ -131,28 +152,34 @@ func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
 	}
 }
 
-// call makes a call on those of the leases that are held. After a fault, an acquire may still wait where the
-// sequence expects a lease.
+// call makes the call op on the lease of each acquire, and waits for the results. It skips acquires
+// that hold no lease, because after a fault an acquire may still be waiting where the sequence
+// expects it to hold the lock.
 func (p *player) call(op history.Op, set ...*executor.Acquisition) {
 	set = filter(holding, set)
 	p.begin(op, set...)
 	p.finish(set...)
 }
 
-// release ends the acquires one after another: it cancels one that waits, and releases a lease with any inner one.
+// release ends the acquires one after another, and waits for each. It cancels an acquire that is
+// waiting. It releases a lease, together with the inner lease if the holder has reentered.
 func (p *player) release(set ...*executor.Acquisition) {
 	for _, a := range set {
 		p.end(a, func() { p.finish(a) })
 	}
 }
 
-// releaseWithin is like release, but goes on if a call has not returned within limit.
+// releaseWithin is like release, but goes on without aborting if a call has not returned within
+// limit. With a limit of 0, it only begins the calls.
 func (p *player) releaseWithin(limit time.Duration, set ...*executor.Acquisition) {
 	for _, a := range set {
 		p.end(a, func() { p.wait(limit, none(busy, a)) })
 	}
 }
 
+// end cancels the acquire a if it is waiting, and releases its lease if it has one. An acquire may
+// need both, because the grant can win the race with the cancellation. After each of the two calls,
+// end calls finish to wait for the result.
 func (p *player) end(a *executor.Acquisition, finish func()) {
 	if !p.halted() && waiting(a) {
 		a.Cancel()
@@ -161,8 +188,10 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	if p.halted() || !open(a) {
 		return
 	}
-	// The lease is queried first: a process that is stopped releases nothing, and its holder may know of a loss.
-	// But the requests of that query must not pass for those of the fault's step.
+	// Query the lease before the release, for two reasons. The history then shows whether the
+	// holder knew of a loss. And a paused process does not answer, so no release is recorded until
+	// the process runs again. The query is left out in the step at which faults are aimed, until
+	// the fault has fired, because its requests would be counted as those of the release.
 	if !p.inFaultStep || p.first.fired() {
 		a.Call(history.OpAsk)
 	}
@@ -170,8 +199,9 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	finish()
 }
 
-// fill lets the clients without a role hold all permits of a semaphore but one, so that the scripts can treat it
-// as a mutex. If they hold them already, they replace the leases that are not renewed.
+// fill lets the clients without a role hold all permits of a semaphore but one, so that the scripts
+// can treat the semaphore as a mutex. A later call replaces their leases if those are fixed,
+// because they would otherwise expire and free more permits. A mutex has no clients without a role.
 func (p *player) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return

@@ -1,27 +1,36 @@
 package library
 
+// This file begins and ends the faults of a probe. A fault is first armed. It then fires, either at
+// once or at the request at which it is aimed, and lasts until the player ends it.
+
 import "github.com/lockproof/lockproof/fault"
 
-// faultStep runs body as the step in which the probe's faults begin.
+// faultStep arms the probe's faults, and runs body as the step with the given name.
 func (p *player) faultStep(name string, body func()) {
-	p.warmUp() // or that turn would meet the fault
+	// Warm up first, so that the fault does not hit a request of the warm-up.
+	p.warmUp()
 	p.step(name, func() {
-		p.stage, p.inFaultStep = arming, true
+		p.stage = arming
+		p.inFaultStep = true
 		p.arm(&p.second)
 		p.arm(&p.first)
 		body()
-		if p.fault.armed() { // the request that it is aimed at may follow the call's return
+		if p.fault.armed() {
+			// The library may send the request at which the fault is aimed only after its call has
+			// returned.
 			p.sleep(p.brief())
 		}
 		p.inFaultStep = false
 	})
 }
 
+// arm injects the fault f, unless the probe has no such fault.
 func (p *player) arm(f *injection) {
 	if f.Effect == "" {
 		return
 	}
 	end, err := p.Inject(f.Fault, func() {
+		// The time must not be 0, which means that the fault has not fired.
 		f.firedAt.Store(int64(max(1, p.Now())))
 		p.Notify()
 	})
@@ -29,7 +38,9 @@ func (p *player) arm(f *injection) {
 	p.fail(err)
 }
 
-// disarm ends the script if its fault has not fired.
+// disarm gives up on a first fault that is armed and has not fired, because its request never came.
+// It removes both faults, and halts the player, since the rest of the script would test nothing
+// new.
 func (p *player) disarm() {
 	if !p.first.armed() || p.first.fired() {
 		return
@@ -41,31 +52,38 @@ func (p *player) disarm() {
 	}
 }
 
-// endFault ends or disarms a fault, even if the player has halted.
+// endFault ends the fault f, or removes it if it has not fired. It does so even if the player has
+// halted, so that no fault outlives its probe.
 func (p *player) endFault(f *injection) {
 	if !f.armed() {
 		return
 	}
 	p.fail(f.end())
-	f.end, f.healedAt = nil, p.Now()
+	f.end = nil
+	f.healedAt = p.Now()
 	if !f.fired() {
 		return
 	}
 	if f.Impact() == fault.Kills {
-		p.crashed, p.cold = true, true
+		p.crashed = true
+		p.cold = true
 	}
-	p.nextQuery = 0 // a stale holder is asked at once, before its library has caught up
+	// Query the leases at once. A holder whose lease has ended during the fault may believe in it
+	// only for a moment, until its library has caught up.
+	p.nextQuery = 0
 	p.queryLeases()
 }
 
-// heal ends the current fault.
+// heal ends the fault to which the clients are reacting, unless the player has halted.
 func (p *player) heal() {
 	if !p.halted() {
 		p.endFault(p.fault)
 	}
 }
 
-// crash replaces the process of a role. The victim's is warmed up only once it is needed.
+// crash kills the process of a role, and starts a new one. The contender's or observer's new
+// process is warmed up at once. The victim's is warmed up only before its next acquire, because a
+// script may be timing the expiry of the lease that the victim has left behind.
 func (p *player) crash(role int) {
 	if p.halted() {
 		return
@@ -79,5 +97,6 @@ func (p *player) crash(role int) {
 		err = end()
 	}
 	p.fail(err)
-	p.crashed, p.cold = true, true
+	p.crashed = true
+	p.cold = true
 }

@@ -1,5 +1,9 @@
 package library
 
+// This file has the tests that the observer makes. A challenge is a try of a lock that should be
+// held: a correct lock refuses it, and a grant shows two holders in the history. tryFor and
+// acquireFor test the opposite, that a lock which should be free can be had.
+
 import (
 	"time"
 
@@ -8,9 +12,12 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
+// tooSlow is the reason to skip a probe in which a lease expired before it could be challenged.
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
 
-// challenge lets the observer try the lock. That proves nothing if the lease of one of the holders has run out.
+// challenge lets the observer try the first lock, and release it if it is granted. holders are the
+// acquires whose leases should keep the observer out. If one of these leases has expired by then,
+// the try proves nothing, and the probe is marked as skipped.
 func (p *player) challenge(holders ...*executor.Acquisition) {
 	p.release(p.try(observer))
 	if !p.halted() && some(p.outlived, holders) {
@@ -18,8 +25,9 @@ func (p *player) challenge(holders ...*executor.Acquisition) {
 	}
 }
 
-// challengeAll lets the observer try each lock that is held, in each mode that must be refused. While it has an
-// acquire open, that is the challenge.
+// challengeAll lets the observer try each lock that is held, in each mode that must be refused. It
+// does nothing while the observer itself waits for the lock or holds it, because a wrong grant to
+// that acquire shows the same bugs.
 func (p *player) challengeAll() {
 	if some(open, p.of[observer]) {
 		return
@@ -29,18 +37,23 @@ func (p *player) challengeAll() {
 		p.finish(a)
 		p.release(a)
 	}
+	// Any holder excludes an exclusive try.
 	if some(p.current, p.ofRoles) {
 		try(0, false)
 	}
+	// Only an exclusive holder excludes a shared try.
 	if holders := filter(p.current, p.ofRoles); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
 		try(0, true)
 	}
+	// The victim may also hold the second lock.
 	if holding(p.other) && !p.stale(p.other) {
 		try(1, false)
 	}
 }
 
-// keep challenges leases and releases them. Those that are renewed are challenged again when they would have expired.
+// keep tests that the leases of the set exclude the observer, and then releases them. If the
+// library sends renewals, keep challenges the leases again when they would have expired without
+// those.
 func (p *player) keep(set ...*executor.Acquisition) {
 	p.challenge(set...)
 	if p.probe.Profile.RenewEvery > 0 {
@@ -50,7 +63,7 @@ func (p *player) keep(set ...*executor.Acquisition) {
 	p.release(set...)
 }
 
-// takeTurn lets a client acquire the lock and keep it.
+// takeTurn lets a client acquire the first lock, hold it against the observer, and release it.
 func (p *player) takeTurn(client int, o subjects.Options) *executor.Acquisition {
 	a := p.start(client, o)
 	p.awaitGrant(a)
@@ -58,27 +71,31 @@ func (p *player) takeTurn(client int, o subjects.Options) *executor.Acquisition 
 	return a
 }
 
-// tryFor lets the observer try until it is granted the lock, and release it.
+// tryFor lets the observer try the first lock again and again, until it is granted or limit has
+// passed. The observer then releases the lock.
 func (p *player) tryFor(limit time.Duration) {
 	a := p.try(observer)
 	p.repeat(p.Timer(limit), func() bool { return granted(a) }, func() {
 		p.sleep(timing.TryEvery(p.Lease))
 		a = p.try(observer)
 	})
+	// Try once more, so that the history has a try that began after the limit.
 	if !granted(a) {
 		a = p.try(observer)
 	}
 	p.release(a)
 }
 
-// acquireFor is like tryFor, with a blocking acquire.
+// acquireFor is like tryFor, but the observer makes a blocking acquire.
 func (p *player) acquireFor(limit time.Duration) {
 	a := p.start(observer, blocking)
 	p.insist(p.Timer(limit), a)
 	p.release(a)
 }
 
-// awaitSilence waits until the victim has stopped sending requests for the lock.
+// awaitSilence waits until the victim has stopped sending requests for the first lock, or for long
+// enough that the history shows that it does not stop. A library that goes on renewing or polling
+// after its release has leaked a background task.
 func (p *player) awaitSilence() {
 	p.sleep(p.gap())
 	p.await(timing.Beyond(p.Silence), p.silent)

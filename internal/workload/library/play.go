@@ -1,12 +1,3 @@
-// Package library generates the calls and faults of one probe of a lock library, in either world. It only acts:
-// whatever it provokes is found in the history, by package linearizability.
-//
-// A probe plays its script until the fault fires. The reaction and the recovery then replace the rest of the script:
-//
-//	           script   reaction                        recovery
-//	victim     --call--X fault ............| continuation | retry, release |         | reuse
-//	contender          |-- acquires --|== stays, or leaves ================|
-//	observer                                              try             try  acquire
 package library
 
 import (
@@ -22,63 +13,102 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Play runs the probe of s, and returns its unchecked record. Its status is executor.ProbeNotReached if the fault
-// did not fire, and otherwise empty. If measures is set, the victim is new even without a fault. The errors are
-// those of Lab.Run; with one, the record is of what happened until then, or nil.
-func Play(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, at executor.Placement, measures bool) (*executor.Result, error) {
+// Play runs the probe of the scenario s, and returns its record, which has not been checked yet.
+// The status of the outcome is executor.ProbeNotReached if a fault did not fire, and is empty
+// otherwise.
+//
+// at says which clients may reuse the processes of earlier probes. measures is set for a run from
+// which the lock is measured or probes are planned; its victim then always gets a new process.
+//
+// The errors are those of executor.Lab.Run. With an error, the record has what happened until then,
+// or is nil.
+func Play(
+	ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, at executor.Placement, measures bool,
+) (*executor.Result, error) {
 	s = s.WithVariant(subject)
-	p := &player{Timing: limits.NewTiming(s.Probe.Profile, s.TTL.D()), probe: *s.Probe, scenario: s, sharedMode: subject.SharedMode}
-	p.first.Fault, p.first.reaction = p.probe.Fault, p.probe.Reaction
-	p.second.Fault, p.second.reaction = p.probe.Second.Fault, p.probe.Second.Reaction
+	p := &player{
+		Timing:     limits.NewTiming(s.Probe.Profile, s.TTL.D()),
+		probe:      *s.Probe,
+		scenario:   s,
+		sharedMode: subject.SharedMode,
+	}
+	p.first.Fault = p.probe.Fault
+	p.first.reaction = p.probe.Reaction
+	p.second.Fault = p.probe.Second.Fault
+	p.second.reaction = p.probe.Second.Reaction
 	p.fault = &p.first
-	if p.first.reaction == script.Long && p.first.Target == victim { // so that owner IDs that are not unique collide
+	if p.first.reaction == script.Long && p.first.Target == victim {
+		// Give the contender a new process too. If the library makes its owner IDs from a counter,
+		// the victim and the contender then have the same ID, and the probe shows the collision.
 		at = executor.Fresh
 	}
-	// Runs that show the victim's requests need a new one, like those with a fault.
+	// The victim's process can serve other probes only if this one does not disturb it. A run that
+	// measures needs a new victim as well, because it must show the same requests as the later runs
+	// with a fault, whose victims are new.
 	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
 	keeps := !disturbs && !measures && at != executor.Fresh
 	var r *executor.Result
 	play := func(d *executor.Driver) error {
-		p.Driver, p.began, p.locks = d, d.Now(), []string{d.NewLock()}
+		p.Driver = d
+		p.began = d.Now()
+		p.locks = []string{d.NewLock()}
 		p.play()
 		r = p.result(false)
 		return p.err
 	}
-	err := lab.Run(ctx, executor.Script{Subject: subject, Scenario: s, Placement: at, Fault: p.first.Fault, KeepsVictim: keeps, Play: play})
+	err := lab.Run(ctx, executor.Script{
+		Subject:     subject,
+		Scenario:    s,
+		Placement:   at,
+		Fault:       p.first.Fault,
+		KeepsVictim: keeps,
+		Play:        play,
+	})
 	if errors.Is(err, sim.ErrStuck) && p.Driver != nil {
+		// The simulator gave up in the middle of play. That is a result of the probe, not an error.
 		p.skip("the subject loops forever, or blocks outside of its Runtime and Store")
 		r = p.result(true)
-		r.Stuck, err = err.Error(), nil
+		r.Stuck = err.Error()
+		err = nil
 	}
 	return r, err
 }
 
+// play plays the whole probe: the script, and then a reaction and a recovery for each fault that
+// fires.
 func (p *player) play() {
 	p.fill()
 	p.playScript()
 	if p.stage != aborted {
 		p.stage = afterScript
 	}
+	// If the second fault fires during these calls, the player halts, and they return early.
 	if p.first.fired() {
 		p.react()
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	if p.first.Impact() != fault.Skews { // a clock stays wrong during the second fault
+	// A wrong clock stays wrong during the second fault, because the two are meant to act together.
+	if p.first.Impact() != fault.Skews {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {
+		// Making the second fault the current one ends the halt.
 		p.fault = &p.second
+		// The fault may have interrupted a challenge.
 		p.releaseWithin(p.brief(), p.of[observer]...)
 		p.react()
 		p.recoverWith(nil)
 	}
+	// Leave no fault and no lease behind, because the next probe may use the same clients.
 	p.endFault(&p.first)
 	p.endFault(&p.second)
 	p.release(p.all...)
 }
 
-// noteSituation records the state of the holders A and B, for which continuations are generated.
+// noteSituation records the state in which the fault has left the victim and the contender. Package
+// explore generates continuations from that state, for later probes. Nothing is recorded if the
+// victim has crashed, because its new process remembers nothing of the fault.
 func (p *player) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {
 		switch {
@@ -98,14 +128,22 @@ func (p *player) noteSituation() {
 	}
 }
 
-// result returns what has happened so far.
+// result returns the record of what has happened so far. stuck is set if the simulator has given up
+// on the subject, whose acquires must then not be touched.
 func (p *player) result(stuck bool) *executor.Result {
 	r := p.Record(p.began, p.locks, stuck)
-	r.Scenario, r.Params.Profile, r.Params.Strict = p.scenario, &p.scenario.Probe.Profile, p.probe.Strict
-	r.Outcome.Steps, r.Outcome.Situation = p.steps, p.situation
+	r.Scenario = p.scenario
+	r.Params.Profile = &p.scenario.Probe.Profile
+	r.Params.Strict = p.probe.Strict
+	r.Outcome.Steps = p.steps
+	r.Outcome.Situation = p.situation
 	if own := p.of[victim]; len(own) > 0 && !stuck {
+		// The victim's first acquire shows what the lock's leases offer.
 		s := own[0].Status()
-		r.Outcome.Validity, r.Outcome.Manual, r.Outcome.Closes = s.Validity, s.Renewable, s.Closable
+		r.Outcome.Validity = s.Validity
+		r.Outcome.Manual = s.Renewable
+		r.Outcome.Closes = s.Closable
+		// A grant without any request means that the library does not connect through its proxy.
 		r.Bypassed = p.HasServer() && own[0].Granted() && len(p.requests(victim, p.began)) == 0
 		r.Outcome.ContenderLacksDeadline = some(lacksDeadline, p.of[contender])
 	}

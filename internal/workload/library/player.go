@@ -14,76 +14,113 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
+// The indexes of the clients that have a role. The package comment describes the roles.
 const victim, contender, observer = script.Victim, script.Contender, script.Observer
 
-// A player plays one probe, on one task.
+// A player plays one probe. It is not safe for concurrent use.
 //
-// A fault may fire at any time, and ends the script. So that scripts need not test for that after each call, the
-// player then halts: its calls and waits do nothing, and a new acquire is nil, which counts as one that has failed.
+// A fault may fire at any time, and the rest of the script must then be left out. So that a script
+// need not test for that after each call, the player halts: its calls and waits do nothing, and
+// starting an acquire returns nil, which counts as an acquire that has failed. The script thus runs
+// to its end at once, and the player then resumes with the reaction to the fault.
 type player struct {
+	// The Driver makes the calls, injects the faults, and records the history.
 	*executor.Driver
+	// Timing has the limits that the checker will apply to this lock, such as Lease, Period and
+	// Expiry. The player waits by the same limits.
 	limits.Timing
-	probe      script.Probe
-	scenario   scenario.Scenario
-	sharedMode bool // the lock has one
-	began      time.Duration
+	probe    script.Probe
+	scenario scenario.Scenario
+	// sharedMode reports whether the lock can also be acquired in shared mode.
+	sharedMode bool
+	// began is the Driver's time at the start of the probe.
+	began time.Duration
 
 	acquires
-	// fault is first, or second once the reaction to that has begun.
-	fault         *injection
+	// fault is the current fault. It points to first, until the reaction to second begins.
+	fault *injection
+	// first and second are the probe's faults. The Effect of one that the probe lacks is empty.
 	first, second injection
 	stage         stage
-	// inFaultStep is set during the step in which faults begin, also in a run without one.
+	// inFaultStep is set during the step at which faults are aimed. It is also set in a run without
+	// a fault, which must send the same requests.
 	inFaultStep bool
-	// crashed is set once the victim has crashed, and cold until its new process has taken a turn.
-	crashed, cold bool
+	// crashed is set once the victim has crashed.
+	crashed bool
+	// cold is set from a crash of the victim until its new process is warmed up.
+	cold bool
 	// wasBusy is set once whileBusy has delayed a request of the victim.
 	wasBusy bool
 
-	steps     []executor.StepSpan
+	// steps has the steps that have begun so far, in order.
+	steps []executor.StepSpan
+	// situation is the state in which the first fault left the clients, or nil; see noteSituation.
 	situation *script.Situation
-	err       error
+	// err has the errors that ended the probe, such as a fault that could not be injected.
+	err error
 }
 
-// acquires has the acquires of a probe, each list in the order of their start.
+// acquires keeps track of the acquires of a probe. Each list is in the order in which they began.
 type acquires struct {
-	locks   []string
-	all     []*executor.Acquisition
-	ofRoles []*executor.Acquisition // all but those that fill a semaphore
-	of      [script.Roles][]*executor.Acquisition
-	// holders has the last acquire of each holder of a sequence, and other the victim's of the second lock.
+	// locks has the names of the locks. The first is the one under test, and the second is for
+	// script.VerbAcquireOther.
+	locks []string
+	// all has every acquire.
+	all []*executor.Acquisition
+	// ofRoles has the acquires of the three roles, without those that only fill a semaphore.
+	ofRoles []*executor.Acquisition
+	// of has the same acquires as ofRoles, by role.
+	of [script.Roles][]*executor.Acquisition
+	// holders has the latest acquire of each holder of a sequence, or nil.
 	holders [script.Holders]*executor.Acquisition
-	other   *executor.Acquisition
-	// grants is the number of grants when the leases were last queried, and nextQuery when they are again.
-	grants    int
+	// other is the victim's latest acquire of the second lock, or nil.
+	other *executor.Acquisition
+	// grants is how many acquires had been granted when queryLeases last queried the leases.
+	grants int
+	// nextQuery is the Driver's time at which the next regular query is due.
 	nextQuery time.Duration
 }
 
-// An injection is a fault of a probe.
+// An injection is a fault of a probe, and its state. The times are the Driver's.
 type injection struct {
 	fault.Fault
+	// reaction is what the clients do while the fault lasts.
 	reaction script.Reaction
-	firedAt  atomic.Int64 // 0 until it fires
-	end      func() error // set while it is armed or active
+	// firedAt is when the fault fired, or 0 if it has not. The task that fires the fault sets it.
+	firedAt atomic.Int64
+	// end ends the fault. It is nil before the fault is armed, and after it has ended.
+	end func() error
+	// healedAt is when the fault ended, or 0 if it has not.
 	healedAt time.Duration
 }
 
-func (f *injection) armed() bool  { return f.end != nil }
-func (f *injection) fired() bool  { return f.firedAt.Load() != 0 }
+// armed reports whether the fault was injected and has not been ended, whether or not it has fired.
+func (f *injection) armed() bool { return f.end != nil }
+
+// fired reports whether the fault has begun. It stays true after the fault has ended.
+func (f *injection) fired() bool { return f.firedAt.Load() != 0 }
+
+// missed reports whether the probe has this fault, and the fault has not fired.
 func (f *injection) missed() bool { return f.Effect != "" && !f.fired() }
 
 // stage is how far a probe has got.
 type stage int
 
 const (
-	inScript    stage = iota
-	arming            // the fault's step has begun, and makes its call even if the fault has fired
-	notReached        // the fault's step has ended, and the fault has not fired
-	afterScript       // the reaction, the recovery and the final releases
-	aborted           // the probe cannot go on; the clients may have calls in progress
+	// inScript means that the script is being played. The player halts when the first fault fires.
+	inScript stage = iota
+	// arming lasts from the start of the fault's step until the player next waits. The player does
+	// not halt in this stage, so the step makes its call even if the fault has fired at once.
+	arming
+	// notReached means that the fault's step has ended, and the fault has not fired.
+	notReached
+	// afterScript covers the reaction, the recovery and the final releases.
+	afterScript
+	// aborted means that the probe cannot go on. The clients may still have calls in progress.
+	aborted
 )
 
-// halted reports whether calls and waits do nothing.
+// halted reports whether the player's calls and waits currently do nothing; see player.
 func (p *player) halted() bool {
 	switch {
 	case p.stage == aborted, p.stage == notReached, p.Err() != nil:
@@ -91,15 +128,18 @@ func (p *player) halted() bool {
 	case p.stage == inScript && p.first.fired():
 		return true
 	}
+	// The second fault interrupts the reaction to the first, or the recovery from it.
 	return p.fault == &p.first && p.second.fired()
 }
 
-// skip records that the probe could not test what it was meant to, so that it is not ok.
+// skip records in the history that the probe could not test what it was meant to, so that the probe
+// does not count as passed. The probe goes on.
 func (p *player) skip(reason string) {
 	p.Note(history.Event{Op: history.OpSkip, Phase: history.Info, Detail: reason})
 }
 
-// abort is like skip, and ends the probe. The checker sees the calls that are still open.
+// abort is like skip, but also ends the probe. Calls that have not returned stay open in the
+// history, where the checker judges them.
 func (p *player) abort(reason string) {
 	if !p.halted() {
 		p.skip(reason)
@@ -108,15 +148,17 @@ func (p *player) abort(reason string) {
 	}
 }
 
-// fail ends the probe with err, unless that is nil.
+// fail ends the probe, and makes Play return err. It does nothing if err is nil.
 func (p *player) fail(err error) {
 	if err != nil {
-		p.err, p.stage = errors.Join(p.err, err), aborted
+		p.err = errors.Join(p.err, err)
+		p.stage = aborted
 		p.Abandon()
 	}
 }
 
-// step runs body as the step with a name.
+// step runs body, and records its time and its requests as a step with the given name. Package
+// explore measures the lock from those records, and aims faults at their requests.
 func (p *player) step(name string, body func()) {
 	if p.halted() {
 		return
@@ -124,15 +166,17 @@ func (p *player) step(name string, body func()) {
 	i := len(p.steps)
 	p.steps = append(p.steps, executor.StepSpan{Step: name, From: p.Now() - p.began, First: len(p.Log(p.began))})
 	body()
-	p.steps[i].To, p.steps[i].End = p.Now()-p.began, len(p.Log(p.began))
+	p.steps[i].To = p.Now() - p.began
+	p.steps[i].End = len(p.Log(p.began))
 }
 
-// instant separates a grant from the release of another lease. At the same time, they would not overlap.
+// instant is a pause that only gives two events different times. For example, if a lease were
+// released at the very time of a wrong grant, the history would show no overlap of the two.
 const instant = time.Millisecond
 
-// brief leaves most of a lease. It limits the wait for what may never come, such as the next request of a
-// waiter that does not poll.
+// brief returns the limit of a wait for something that may never come, such as the next request of
+// a waiter that does not poll. The limit leaves most of a lease for the calls that follow.
 func (p *player) brief() time.Duration { return timing.BriefWait(p.Lease) }
 
-// overstay outlasts a lease that is not renewed.
+// overstay returns a time that clearly outlasts a lease that is not renewed.
 func (p *player) overstay() time.Duration { return timing.Overstay(p.Period) }

@@ -1,5 +1,10 @@
 package library
 
+// This file plays the reactions: what the clients do from the moment a fault fires until it ends.
+// script.Reaction lists them. Most let the contender take the lock while the victim is held up, so
+// that whatever the victim does late meets a new holder. The contender's acquire is called the
+// rival.
+
 import (
 	"time"
 
@@ -9,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// react plays what the clients do while the fault lasts, and ends the fault.
+// react plays the reaction to the current fault, and ends the fault.
 func (p *player) react() {
 	switch p.fault.reaction {
 	case script.Stays, script.Leaves:
@@ -40,32 +45,43 @@ func (p *player) react() {
 	}
 }
 
-// takeOver is the default reaction. When the contender asks for the lock follows from the kind of effect.
+// takeOver plays the reactions Stays and Leaves, in which the contender acquires the lock. The kind
+// of fault decides whether the contender does so during the fault or after it.
 func (p *player) takeOver() {
 	switch info := fault.Describe(p.fault.Effect); {
 	case info.Blocks:
+		// The victim makes no progress until the fault ends, so its lease can expire meanwhile.
 		p.contend()
 	case info.Impact == fault.Kills:
+		// Ending a crash starts the victim's new process.
 		p.heal()
 		p.contend()
-	case info.Span == fault.Recovering: // it has done its harm
+	case info.Span == fault.Recovering:
+		// A fault such as a restart of the store has done its harm as soon as it begins.
 		p.heal()
 		p.goOn()
-	case info.Span == fault.Instant && info.OnStore(): // it undoes what the victim's call has written
+	case info.Span == fault.Instant && info.OnStore():
+		// The store loses writes when this fault ends, so the victim's call must have written
+		// first.
 		p.finish(p.of[victim]...)
 		p.heal()
 		p.goOn()
 	default:
+		// The victim's call goes on, for example with an error or with a wrong clock.
 		p.goOn()
 	}
 }
 
-// contend lets the contender acquire the lock during a fault that holds the victim up.
+// contend lets the contender acquire the lock during a fault that holds the victim up, and then
+// ends the fault.
 func (p *player) contend() {
+	// End what the script has left of the contender's acquires, and start afresh.
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, blocking)
 	p.awaitTakeover(rival)
-	// A delayed request is to meet the next holder, even if the victim has got around it.
+	// The victim may have kept its lease despite a delayed request, for example by repeating the
+	// request on another connection. The delayed request is meant to arrive while another client
+	// holds the lock, so the victim then releases.
 	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
 		held := filter(holding, p.of[victim])
 		p.wait(p.brief(), none(busy, held...))
@@ -76,12 +92,16 @@ func (p *player) contend() {
 	}
 	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
-		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now()) // the victim's message is late even if the lock was free
+		// Let the fault last for a whole period, so that the victim's message is later than a lease
+		// even if the contender got the lock at once.
+		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now())
 	}
 	p.unblock()
 }
 
-// goOn is like contend, for a fault after which the victim's call goes on.
+// goOn is like contend, for a fault that does not hold the victim up, or has ended. It first lets
+// the victim's call go on. If the contender then holds the lock, goOn tests that the call has not
+// freed it.
 func (p *player) goOn() {
 	p.settle()
 	if held := filter(holding, p.of[contender]); len(held) > 0 {
@@ -90,7 +110,9 @@ func (p *player) goOn() {
 	p.contend()
 }
 
-// tryOften is like contend, but the contender first tries much more often than a waiter polls, to show a short overlap.
+// tryOften plays the reaction Tries. It is like contend, but the contender tries the lock much more
+// often than a waiter polls. The contender thus gets the lock as soon as it expires, which shows a
+// victim that believes in its lease only slightly too long.
 func (p *player) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
@@ -106,8 +128,8 @@ func (p *player) tryOften() {
 	p.unblock()
 }
 
-// cutIn lets the contender make one attempt while the victim's request is in flight. If it comes and goes, a
-// waiting victim must notice that.
+// cutIn plays the reactions CutsIn and CutsInAndLeaves. The contender tries the lock once while the
+// victim's request is in flight, which shows a race between two requests of the victim's call.
 func (p *player) cutIn() {
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, trying)
@@ -116,6 +138,8 @@ func (p *player) cutIn() {
 		p.release(rival)
 	}
 	p.unblock()
+	// The contender has come and gone. A victim that is waiting must notice that the lock is free.
+	// If the victim does not, a try by the observer shows whether the lock could be had.
 	if released(rival) {
 		p.wait(timing.Beyond(p.WakeUp), none(waiting, p.of[victim]...))
 		if some(waiting, p.of[victim]) {
@@ -124,10 +148,15 @@ func (p *player) cutIn() {
 	}
 }
 
-// outlast lets the fault last until the victim's lease has ended, and for another lease if it has not been told.
-// The contender asks only then, and so has made as few attempts as the victim.
+// outlast plays the reaction Long. The fault lasts until the victim's lease has expired. If the
+// lock has a loss signal, the fault then lasts for up to another period, until the victim gets the
+// signal.
+//
+// The contender asks for the lock only after the expiry. It has then made as few attempts as the
+// victim, so that owner IDs that come from a counter collide.
 func (p *player) outlast() {
-	if p.fault.Target == fault.Store { // nobody can acquire the lock until it is back
+	if p.fault.Target == fault.Store {
+		// Nobody can acquire the lock until the store is back.
 		p.await(p.Expiry, func() bool { return false })
 		p.heal()
 		p.goOn()
@@ -141,8 +170,9 @@ func (p *player) outlast() {
 	p.unblock()
 }
 
-// cancel cancels the victim's call while its message is in flight, and lets that arrive once the call has returned,
-// or after limit.
+// cancel plays the reactions Cancels and CancelsEarly. It cancels the victim's call while a request
+// or reply of that call is held back. It ends the fault once the call has returned, or after limit.
+// A library must not leave the lock taken for a caller that has given up.
 func (p *player) cancel(limit time.Duration) {
 	p.interrupt()
 	p.wait(limit, none(busy, p.of[victim]...))
@@ -151,8 +181,8 @@ func (p *player) cancel(limit time.Duration) {
 	p.finish(p.of[victim]...)
 }
 
-// overlap makes the victim's next call while its request is in flight: a release if it holds the lock, and
-// otherwise an acquire. If the first call has not returned, that is another thread's.
+// overlap plays the reaction Overlaps. The victim makes its next call while its earlier request or
+// reply is still in flight: a release if it holds the lock, and otherwise an acquire.
 func (p *player) overlap() {
 	p.release(p.of[contender]...)
 	if held := filter(holding, p.of[victim]); len(held) > 0 {
@@ -160,11 +190,15 @@ func (p *player) overlap() {
 		p.heal()
 		p.settle()
 		p.finish(held...)
+		// The release succeeded, so a late renewal must not have taken the lock again.
 		if some(released, held) {
 			p.tryFor(timing.Beyond(p.Release))
 		}
 		return
 	}
+	// Cancel the first call. If it does not return, the new acquire is made by another thread. That
+	// must not happen if the threads of a client share the lock, because both could then rightly
+	// hold it.
 	p.interrupt()
 	mayAcquire := func() bool { return !p.probe.Profile.SharedByThreads || !some(open, p.of[victim]) }
 	if !mayAcquire() {
@@ -177,8 +211,10 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry is like contend, but a victim whose call has failed first tries the lock. If it takes over what that
-// call has left behind, its lease must last as long as any other. The pause makes the difference large enough to show.
+// retry plays the reaction Retries. It is like contend, but a victim whose call has failed first
+// tries the lock again. The try may find the record that the failed call has left in the store, and
+// adopt it. The new lease must then last as long as any other, and not expire with the old record.
+// The pause before the try makes the difference large enough to show.
 func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
@@ -189,7 +225,7 @@ func (p *player) retry() {
 	p.contend()
 }
 
-// interrupt cancels the victim's calls, and does not wait for them.
+// interrupt cancels the victim's calls that are in progress, and does not wait for them to return.
 func (p *player) interrupt() {
 	for _, a := range p.of[victim] {
 		if !p.halted() {
@@ -198,8 +234,12 @@ func (p *player) interrupt() {
 	}
 }
 
-// unblock ends the fault. A request that waited for the victim's open transaction may then get a lease that
-// counts from before. Too little is left of that to challenge it.
+// unblock ends the fault, and lets the victim and the contender react to that.
+//
+// The contender's request may have been blocked in the store, behind a transaction that the victim
+// had left open. It is granted when the fault ends, but its lease may count from when the request
+// was sent. The contender releases a lease that is mostly over, because the lease might expire
+// before the observer has challenged it.
 func (p *player) unblock() {
 	rival := p.rival()
 	blocked := waiting(rival)
@@ -213,7 +253,9 @@ func (p *player) unblock() {
 	}
 }
 
-// settle lets the victim act on the start or the end of the fault. A fixed lease leaves no time for stalls.
+// settle waits briefly until the victim has reacted to the start or the end of the fault; see
+// settled. If leases are fixed, the wait is not extended when the host stalls, because a lease
+// would expire meanwhile.
 func (p *player) settle() {
 	if p.fixed() {
 		p.wait(timing.FixedSettle(p.Lease), p.settled)

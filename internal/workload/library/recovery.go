@@ -1,5 +1,12 @@
 package library
 
+// This file plays the recovery, which follows the reaction to every fault. The fault is over by
+// then. The recovery lets the victim act on whatever it still believes, brings every acquire to an
+// end, and tests that the lock and the victim work as before.
+//
+// The rival is the contender's acquire. A lease is stale if it has ended and its holder has not
+// released it. To challenge a lease is to let the observer try the lock, which must be refused.
+
 import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -10,9 +17,11 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// recoverWith plays what follows every fault, beginning with a continuation if there is one.
+// recoverWith plays the recovery. It begins with the calls of continuation, which may be empty.
 func (p *player) recoverWith(continuation script.Sequence) {
-	p.release(filter(holding, p.of[observer])...) // the fault may have fired during a challenge, which was then granted
+	// If the fault fired during a challenge, the observer may have been granted the lock, and the
+	// halted player did not release it.
+	p.release(filter(holding, p.of[observer])...)
 	if len(continuation) > 0 {
 		p.continueWith(continuation)
 	}
@@ -20,8 +29,11 @@ func (p *player) recoverWith(continuation script.Sequence) {
 	p.step(script.StepReuse, p.reuse)
 }
 
-// continueWith makes the calls of s. If nobody then has the lock, or should have, the observer must get it.
+// continueWith makes the calls of the continuation s, and tests the state in which they leave the
+// lock.
 func (p *player) continueWith(s script.Sequence) {
+	// Remove other causes of trouble first: a session of the victim that may still expire, and
+	// fixed leases of a semaphore's other permits that are about to.
 	p.step(script.StepContinue, func() {
 		p.sleep(p.sessionAtRisk())
 		if !holding(p.rival()) {
@@ -29,31 +41,40 @@ func (p *player) continueWith(s script.Sequence) {
 		}
 	})
 	p.makeCalls(s, script.Step{})
+	// If every acquire has ended, the lock must be free soon.
 	if !some(open, p.ofRoles) {
 		p.tryFor(timing.Beyond(p.Release))
 	}
+	// If only stale leases are left, the calls must not have revived them, so the observer must get
+	// the lock.
 	if some(p.stale, p.of[victim]) && !some(p.current, p.ofRoles) && !some(waiting, p.ofRoles) {
 		p.acquireFor(p.victimTimeout())
 	}
+	// If the victim has a new lease beside a stale one, the remains of the stale lease must not end
+	// the new one.
 	if again := filter(p.current, p.of[victim]); len(again) > 0 && some(p.stale, p.of[victim]) {
 		p.keep(again...)
 	}
 	p.releaseAgingRival()
 }
 
-// releaseAgingRival releases the contender's lease if it might expire during the next calls.
+// releaseAgingRival releases the contender's lease if it is fixed, and so old that it might expire
+// during the next calls.
 func (p *player) releaseAgingRival() {
 	if p.older(p.rival(), timing.MaxRivalAge(p.Lease)) {
 		p.release(p.rival())
 	}
 }
 
-// resolve brings every acquire to its end, and tests that the lock is then available.
+// resolve brings every acquire to an end, and tests that the lock is then available.
 func (p *player) resolve() {
 	rival := p.rival()
-	// The end of the fault may just have freed the lock. Canceling the wait then would be a second fault.
+	// The end of the fault may just have freed the lock, so give a waiting contender a moment.
+	// Canceling its acquire in the middle of a grant would amount to a second fault.
 	p.wait(p.brief(), none(waiting, rival))
-	// A long fault or a slow victim may have used up a fixed lease. Only a stall makes that worth repeating.
+	// A long fault or a slow victim may have used up the contender's fixed lease, which is then
+	// released unchallenged. But if a stall of the host used it up, it is kept, so that the
+	// challenge marks the probe as skipped and the probe is run again.
 	usedUp := p.fixed() && p.outlived(rival) && !p.starved()
 	if waiting(rival) || usedUp {
 		p.release(rival)
@@ -63,6 +84,7 @@ func (p *player) resolve() {
 	} else {
 		p.challenge()
 	}
+	// If another client has been granted the lock since, the victim now acts on its old leases.
 	if stale := filter(p.superseded, filter(holding, p.of[victim])); len(stale) > 0 {
 		p.releaseStale(stale)
 	}
@@ -73,18 +95,23 @@ func (p *player) resolve() {
 	})
 }
 
-// releaseStale plays a victim whose leases have ended: it waits for the loss signal, acquires again, renews and
-// releases. None of that may harm the next holder.
+// releaseStale plays a victim whose leases have ended without its releasing them. The victim waits
+// for the loss signal, acquires again, renews the stale leases, and releases them. None of that may
+// harm the next holder.
 func (p *player) releaseStale(stale []*executor.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *executor.Acquisition
+	// If the contender has come and gone, the victim acquires the free lock first. What remains of
+	// the stale leases must not end the new lease.
 	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
 			p.keep(again)
 		}
 	}
+	// The remaining calls are made while the contender holds the lock, and must leave its lease
+	// intact.
 	if !some(holding, stale) || !p.installRival() {
 		return
 	}
@@ -101,7 +128,8 @@ func (p *player) releaseStale(stale []*executor.Acquisition) {
 	p.release(again)
 }
 
-// installRival gives the contender a lease that lasts for the next calls, and reports whether it could.
+// installRival makes sure that the contender has a lease that will last for the next calls, and
+// acquires a new one if necessary. It reports whether the contender holds the lock.
 func (p *player) installRival() bool {
 	p.releaseAgingRival()
 	if !holding(p.rival()) {
@@ -114,8 +142,9 @@ func (p *player) installRival() bool {
 	return holding(p.rival())
 }
 
-// awaitLossSignal waits until the victim knows that its leases have ended. If the lock is not known to have a
-// signal, it waits only for the next renewals, which would show one.
+// awaitLossSignal waits until the victim knows that the leases of the set have ended. If the lock
+// is not known to have a loss signal, it waits only for the next renewals, because a library that
+// signals a loss at all does so when a renewal fails.
 func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
 		p.await(p.victimTimeout(), none(p.unaware, set...))
@@ -123,7 +152,8 @@ func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	p.wait(timing.NextRenewals(p.probe.Profile.RenewEvery.D()), none(p.unaware, set...))
 }
 
-// handOn lets a victim that still waits, and then the observer, acquire the lock that all holders have left.
+// handOn tests that the lock is available after all holders have released it. The lock goes first
+// to a victim that is still waiting, and then to the observer.
 func (p *player) handOn() {
 	own := p.of[victim]
 	p.await(p.Expiry, none(waiting, own...))
@@ -132,6 +162,8 @@ func (p *player) handOn() {
 		p.release(own...)
 	}
 	next := p.start(observer, blocking)
+	// If the victim is still waiting, the observer waits beside it, and either may be first. A
+	// grant to the observer shows that the lock was free, and the victim then gets another chance.
 	if some(open, own) {
 		p.await(p.victimTimeout(), func() bool { return !some(waiting, own) || holding(next) })
 		if holding(next) {
@@ -142,8 +174,10 @@ func (p *player) handOn() {
 		p.release(filter(holding, own)...)
 	}
 	p.awaitTakeover(next)
-	// A lock without expiry is freed only by repeating a release that failed, of which its holder was told.
-	// A client that still renews the lease gets no such help.
+	// A lock that never expires stays taken after a failed release, until the holder repeats the
+	// release. That is no bug, because the holder got an error, so the victim repeats its release
+	// now. A victim that still sends requests for the lock gets no such help, because renewing a
+	// lease after its release is a bug.
 	if !holding(next) && p.silent() {
 		p.begin(history.OpRepeat, own...)
 	}
@@ -151,18 +185,23 @@ func (p *player) handOn() {
 	p.release(next)
 }
 
-// reuse tests that the victim works as before. It may keep separate state for each mode.
+// reuse tests that the victim can acquire, hold and release the lock as it could before the fault.
 func (p *player) reuse() {
 	if p.sessionAtRisk() > 0 {
 		p.holdOnOldSession()
 	}
 	p.fill()
+	// A library may keep separate state for each mode, so the shared mode is tested too if it was
+	// used.
 	if some(shared, p.of[victim]) {
 		p.takeTurn(victim, subjects.Options{Shared: true})
 	}
 	a := p.takeTurn(victim, blocking)
-	// A broken connection in a pool may excuse the loss of that lease or an error of its release, but only for a while.
-	kept, reconnecting := released(a) && !p.superseded(a), p.fault.healedAt+limits.StartupTime-p.Now()
+	// After a fault of the store, a broken connection in the victim's pool may cost this lease, or
+	// make its release fail. The checker excuses that only during the time allowed for
+	// reconnecting, so the victim takes another turn once that time is over.
+	kept := released(a) && !p.superseded(a)
+	reconnecting := p.fault.healedAt + limits.StartupTime - p.Now()
 	if !kept && p.fault.Target == fault.Store && reconnecting > 0 {
 		p.sleep(reconnecting + instant)
 		p.takeTurn(victim, blocking)
@@ -170,8 +209,9 @@ func (p *player) reuse() {
 	p.awaitSilence()
 }
 
-// holdOnOldSession lets the victim hold the lock against a waiter for as long as its session is at risk. Only the
-// end of the session excuses the loss of this lease.
+// holdOnOldSession lets the victim take a new lease while its session may still expire because of
+// the fault (see sessionAtRisk), and hold it against the waiting observer until that risk is over.
+// The victim may lose this lease only if its session ends, and must then learn of the loss.
 func (p *player) holdOnOldSession() {
 	a := p.acquire(victim)
 	p.challenge(a)

@@ -1,5 +1,9 @@
 package library
 
+// This file plays the scripts that are written by hand, which script.Scripts lists. They measure
+// the lock, or need more time or more calls than a generated sequence has. No fault is injected
+// into them.
+
 import (
 	"errors"
 	"fmt"
@@ -16,8 +20,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// playScript plays the probe's script. Until the fault fires, that must make the same calls as without one,
-// because the probes are planned from the requests of such a run.
+// playScript plays the probe's script. Until a fault fires, a script must make the same calls as in
+// a run without the fault, because faults are aimed at the requests of such a run.
 func (p *player) playScript() {
 	if s, err := script.Parse(p.probe.Script); err == nil {
 		p.playSequence(s)
@@ -27,7 +31,8 @@ func (p *player) playScript() {
 	case script.Once:
 		p.challenge(p.acquire(victim))
 	case script.Waiter:
-		held, waiter := p.acquire(contender), p.start(victim, blocking)
+		held := p.acquire(contender)
+		waiter := p.start(victim, blocking)
 		p.awaitQueued(waiter)
 		p.step(script.StepHandOff, func() {
 			p.releaseWithin(0, held)
@@ -46,7 +51,9 @@ func (p *player) playScript() {
 		p.twoThreads()
 	case script.Marathon:
 		p.hold(timing.Marathon(p.Period))
-	case script.MarathonCrash: // renewals that add to the lease show only once nobody releases it
+	case script.MarathonCrash:
+		// A renewal may add to the lease instead of restarting it. The time that piles up shows
+		// only if the holder crashes and does not release.
 		p.acquire(victim)
 		p.sleep(timing.Marathon(p.Period))
 		p.crash(victim)
@@ -64,6 +71,7 @@ func (p *player) playScript() {
 	}
 }
 
+// hold lets the victim hold the lock for the time d, and then hand it to the contender.
 func (p *player) hold(d time.Duration) {
 	a := p.acquire(victim)
 	p.step(script.StepHold, func() { p.defend(a, d) })
@@ -71,7 +79,8 @@ func (p *player) hold(d time.Duration) {
 	p.awaitSilence()
 }
 
-// defend holds a lease while the contender waits and the observer tries.
+// defend lets the victim hold the lease of a for the time d, while the contender waits for the lock
+// and the observer tries it regularly. It returns early if either of them is granted the lock.
 func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	rival := p.startAs(script.B, blocking)
 	p.repeat(p.countdown(d), func() bool { return p.superseded(a) }, func() {
@@ -82,7 +91,8 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	})
 }
 
-// handOver follows defend. If the lease has ended, the victim releases late.
+// handOver passes the lock from the victim's lease a to the contender that defend has left waiting.
+// If the victim has already lost the lock, it releases late, as it would after a fault.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
 		p.awaitTakeover(p.rival())
@@ -94,40 +104,51 @@ func (p *player) handOver(a *executor.Acquisition) {
 	p.release(p.rival())
 }
 
-// expire lets the contender take over from a holder that has crashed.
+// expire lets the contender take over the lock from a holder that has crashed.
 func (p *player) expire() {
 	p.acquire(victim)
 	p.crash(victim)
-	next, m := p.start(contender, blocking), p.probe.Profile
+	next := p.start(contender, blocking)
+	m := p.probe.Profile
 	if m.Takeover > 0 {
 		p.awaitGrant(next)
 		return
 	}
-	// The lease is still being measured. The observer's refusals show how long it lasts at least.
+	// The takeover time is not known yet, so this run measures it. The observer keeps trying the
+	// lock, because its last refusal shows how long the lease lasts at least.
 	var try *executor.Acquisition
-	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), func() bool { return granted(next) || granted(try) }, func() {
+	taken := func() bool { return granted(next) || granted(try) }
+	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), taken, func() {
 		try = p.try(observer)
 		p.insist(p.countdown(timing.MeasureEvery(p.Period)), next)
 	})
 }
 
-// twoThreads lets a second thread of the holder try the lock, and then wait for it.
+// twoThreads lets a second thread of the holder try the lock, and then wait for it. That shows
+// whether the lock excludes the threads of one client from each other.
 func (p *player) twoThreads() {
-	first, second := p.acquire(victim), p.try(victim)
+	first := p.acquire(victim)
+	second := p.try(victim)
 	if !holding(second) {
 		second = p.start(victim, blocking)
 		p.awaitQueued(second)
 	}
-	if holding(second) { // either release may end both leases
+	if holding(second) {
+		// Both threads hold the lock. Begin both releases together, because either release may end
+		// both leases.
 		p.sleep(instant)
 		p.releaseWithin(0, first)
 	}
 	p.release(second)
 }
 
-// longWait makes the victim wait for several fixed leases: the contender acquires again for as long as it is faster.
+// longWait makes the victim wait for longer than a fixed lease lasts, and then tests its lease.
+// That shows a library that counts the lease from the start of the wait. To keep the victim
+// waiting, the contender releases before each expiry and acquires again at once, for as long as it
+// is the faster.
 func (p *player) longWait() {
-	held, waiter := p.acquire(contender), p.start(victim, blocking)
+	held := p.acquire(contender)
+	waiter := p.start(victim, blocking)
 	p.awaitQueued(waiter)
 	p.repeat(p.countdown(p.overstay()), func() bool { return !waiting(waiter) || !holding(held) }, func() {
 		p.wait(timing.FullTurn(p.Lease), none(waiting, waiter))
@@ -143,21 +164,26 @@ func (p *player) longWait() {
 	p.handOver(waiter)
 }
 
-// takeOverTogether lets all roles try the lock of a crashed holder at the same instant. Each lock is one chance
-// to hit a race, and their leases expire side by side.
+// takeOverTogether lets all three roles try the lock of a crashed holder at the same instant, to
+// find a race between takeovers. It does so for many locks, because each is only one chance to hit
+// the race. The leases expire side by side, so many locks take hardly longer than one.
 func (p *player) takeOverTogether() {
 	locks := 24
-	if !p.SendsRequests() { // a race may last for one system call
+	if !p.SendsRequests() {
+		// Without requests to a server, a race may last for only one system call.
 		locks = 240
 	}
 	for i := range locks {
 		a := p.startOn(i, victim, blocking)
 		p.awaitTakeover(a)
-		if waiting(a) { // a client may have room for only a few locks, such as one for each connection of its pool
+		if waiting(a) {
+			// A client may be able to hold only a few locks, such as one per connection of its
+			// pool.
 			break
 		}
 	}
 	p.crash(victim)
+	// Wait until all leases have expired.
 	p.await(p.Expiry, func() bool { return false })
 	for i := range locks {
 		var tries []*executor.Acquisition
@@ -170,28 +196,35 @@ func (p *player) takeOverTogether() {
 	}
 }
 
-// burstSize returns after how many grants or how much time a burst ends.
+// burstSize returns the number of grants and the time after which a burst ends, whichever is first.
 func (p *player) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
-		return 100, timing.Burst(p.Period) // a simulated lock has no races but those between its requests
+		// Few grants are enough, because a simulated lock has races only between its requests.
+		return 100, timing.Burst(p.Period)
 	case p.SendsRequests():
 		return 500, timing.Burst(p.Period)
 	}
-	// Without requests, only chance finds a race. Its window may be one system call in a turn of
-	// milliseconds, so it takes thousands of grants.
+	// Without requests, only chance finds a race. The race may last for one system call, in a turn
+	// that takes milliseconds, so it takes thousands of grants to hit it.
 	return 5000, timing.BlindBurst(p.Period)
 }
 
-// burstHold is the longest hold in a burst.
+// burstHold is the longest time for which a client holds the lock in a burst.
 const burstHold = 2 * time.Millisecond
 
-// burst lets all roles take turns as fast as they can, to find the races that have no request to aim at.
+// burst lets all three roles acquire and release the lock as fast as they can, each on a task of
+// its own. That finds races that no fault can provoke, because they have no request at which to aim
+// one.
 func (p *player) burst(o subjects.Options) {
 	grants, limit := p.burstSize()
-	from, timeout := p.Now(), limit+script.Roles*p.CallLimit(limits.NoFault)
+	from := p.Now()
+	// A call counts as hanging if it outlasts the whole burst, and one more call of each role.
+	timeout := limit + script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
+	// turn makes one acquire, and releases the lock if it is granted. It uses the Driver's calls
+	// and waits, because the player's own must not run on several tasks.
 	turn := func(client int) {
 		k := p.Start(client, p.locks[0], o)
 		returned := p.Until(timeout, func() bool { return k.Status().Phase != executor.Waiting })
@@ -203,9 +236,12 @@ func (p *player) burst(o subjects.Options) {
 			k.Call(history.OpRelease)
 			returned = p.Until(timeout, func() bool { return k.Status().Phase == executor.Done })
 		case !errors.Is(k.Err(), lock.ErrHeld):
+			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
-			p.Sleep(time.Millisecond) // the refusal may have needed no request, and taken no time
+			// The lock is held. The refusal may have needed no request and taken no time, so pause
+			// to keep the loop from spinning.
+			p.Sleep(time.Millisecond)
 		}
 		hangs.CompareAndSwap(false, !returned)
 	}
@@ -226,5 +262,6 @@ func (p *player) burst(o subjects.Options) {
 	} else if !p.SendsRequests() && granted.Load() < grants/4 && p.Stalled(from) > timing.BurstStall(limit) {
 		p.skip("the host was so busy that the lock was seldom granted")
 	}
+	// The burst must not have left the lock taken.
 	p.acquire(observer)
 }

@@ -1,5 +1,9 @@
 package library
 
+// This file plays the generated scripts, which are sequences of calls such as
+// "A.acquire+B.wait+A.release". Package script defines the calls and their holders. To challenge a
+// lease is to let the observer try the lock, which must be refused.
+
 import (
 	"cmp"
 	"fmt"
@@ -12,16 +16,19 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// playSequence plays a generated script. After its calls, the lock must become free, and each client must be able
-// to take and keep it.
+// playSequence plays a generated script. After the calls of s, it releases all that they have left,
+// and the lock must become free. Then the victim and the contender must each be able to take and
+// keep the lock again, if they acquired it in s.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
 	p.releaseOrRepeat(filter(p.stale, p.ofRoles)...)
 	p.step(script.StepEnding, p.drain)
+	// A fault that has stayed armed through the ending will not fire any more.
 	p.disarm()
 	p.step(script.StepReuse, func() {
 		p.fill()
 		for _, role := range []int{victim, contender} {
+			// The role takes its turn in the mode of its last acquire.
 			for _, c := range slices.Backward(s) {
 				if c.Acquires() && c.Holder.Role() == role {
 					p.takeTurn(role, subjects.Options{Shared: c.Shared()})
@@ -33,9 +40,11 @@ func (p *player) playSequence(s script.Sequence) {
 	})
 }
 
-// makeCalls makes the calls of s, the last as the fault's step if that has a name. After each, a waiter gets the
-// lock if that is free, and the observer tries what must be refused.
+// makeCalls makes the calls of s. If last has a name, the last call is made as that step, with the
+// probe's faults armed. After each call, a waiter gets the lock if the lock is free, and the
+// observer challenges all leases.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
+	// mayExpire reports whether the probe itself has given a lease a reason to expire.
 	mayExpire := p.probe.HasFault()
 	for i, c := range s {
 		call := func() {
@@ -43,7 +52,8 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			p.awaitNext()
 		}
 		switch {
-		case c.Verb() == script.VerbBusy: // it is played with the next call
+		case c.Verb() == script.VerbBusy:
+			// This verb only changes how the next call is made.
 			continue
 		case i > 0 && s[i-1].Verb() == script.VerbBusy:
 			p.whileBusy(func() { p.makeCall(c) })
@@ -60,13 +70,15 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			return
 		}
 		mayExpire = mayExpire || c.Verb() == script.VerbPass
+		// If only a stall of the host made the lease expire, the sequence has not been tested.
 		if !mayExpire && p.outlived(p.holders[c.Holder]) && p.starved() {
 			p.skip(tooSlow)
 		}
 	}
 }
 
-// makeCall makes one call. It must be harmless if the lock is in another state than the sequence expects.
+// makeCall makes one call of a sequence. Each case must be harmless if the lock is in another state
+// than the sequence expects, because a fault or a bug may have changed the state.
 func (p *player) makeCall(c script.Call) {
 	switch a := p.holders[c.Holder]; c.Base() {
 	case script.VerbAcquire:
@@ -81,7 +93,9 @@ func (p *player) makeCall(c script.Call) {
 		p.release(a)
 		p.letWaitersErr()
 	case script.VerbRenew:
-		// A renewal that directly follows the grant cannot show that it extends the lease. But no client is busy for that long.
+		// Let a fixed lease age first, because a renewal directly after the grant could not show
+		// that it extends the lease. A busy victim does not pause, because its delayed request
+		// would have to be held back for that long.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}
@@ -110,6 +124,7 @@ func (p *player) makeCall(c script.Call) {
 			p.call(history.OpClose, a)
 			p.finish(p.of[victim]...)
 		}
+		// End whatever the closing of the client has not ended.
 		p.release(p.of[victim]...)
 	case script.VerbCrash:
 		p.crash(c.Holder.Role())
@@ -118,8 +133,10 @@ func (p *player) makeCall(c script.Call) {
 	}
 }
 
-// drain holds the leases for longer than one lasts, and releases them one by one, the newest first. Then the lock
-// must be free, even for a caller that only tries.
+// drain ends a sequence. If leases are renewed, it first holds them for longer than a lease lasts,
+// which shows whether the calls have broken the renewals. It then releases the leases one by one,
+// the newest first, and lets each waiter have its turn. Finally the lock must be free, even for a
+// caller that only tries it.
 func (p *player) drain() {
 	p.awaitNext()
 	if !p.fixed() && some(holding, p.ofRoles) {
@@ -130,8 +147,11 @@ func (p *player) drain() {
 		p.letWaitersErr()
 		var newest *executor.Acquisition
 		if held := filter(holding, p.ofRoles); len(held) > 0 {
-			newest = slices.MaxFunc(held, func(a, b *executor.Acquisition) int { return cmp.Compare(a.Times().Granted, b.Times().Granted) })
+			newest = slices.MaxFunc(held, func(a, b *executor.Acquisition) int {
+				return cmp.Compare(a.Times().Granted, b.Times().Granted)
+			})
 		}
+		// Releasing an inner lease must not free the lock.
 		if status(newest).Reentered {
 			p.call(history.OpLeave, newest)
 			p.challengeAll()
@@ -143,17 +163,21 @@ func (p *player) drain() {
 	p.tryFor(p.victimTimeout())
 }
 
-// awaitNext waits for the next grant, if all that remains of the first lock is waiters.
+// awaitNext waits until a waiter is granted the first lock, if there are waiters and no holder. It
+// does not wait once the fault has fired, because the lock may then stay taken for a while.
 func (p *player) awaitNext() {
 	if !p.first.fired() && !some(p.current, p.ofRoles) && some(waiting, p.ofRoles) {
 		p.awaitGrant(filter(waiting, p.ofRoles)...)
 	}
 }
 
-// letWaitersErr gives the waiters time to take a lock that is not theirs.
+// letWaitersErr pauses briefly, so that a faulty lock has the time to grant a waiter the lock while
+// another client still holds it.
 func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
-// releaseOrRepeat releases leases, or repeats their releases if those have failed.
+// releaseOrRepeat ends the acquires of the set. If an earlier release has failed, it repeats that
+// release. If a lease is stale, it also tests that the late release does not free the lock of the
+// next holder.
 func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 	if slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return status(a).Unreleased }) {
 		p.begin(history.OpRepeat, set...)
@@ -168,10 +192,11 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 	p.release(set...)
 }
 
-// pass lets one and a half leases pass. A fixed lease is awaited by a waiter, or else by the observer, which
-// shows when it ends.
+// pass plays script.VerbPass, which lets one and a half leases pass.
 func (p *player) pass() {
 	p.sleep(instant)
+	// A fixed lease expires meanwhile. A waiter takes the lock over, or the observer if nobody
+	// waits, and the time of that grant shows when the lease ended.
 	if p.fixed() {
 		waiters := filter(waiting, p.ofRoles)
 		p.awaitTakeover(waiters...)
@@ -180,12 +205,14 @@ func (p *player) pass() {
 		}
 		return
 	}
+	// A renewed lease must last, so it is challenged halfway and at the end.
 	const challenges = 2
 	for range challenges {
 		p.sleep(p.overstay() / challenges)
 		p.challengeAll()
 	}
-	if p.fault.armed() { // it waits for a later renewal
+	if p.fault.armed() {
+		// The fault may be aimed at a renewal that is still to come.
 		p.sleep(p.overstay())
 	}
 }

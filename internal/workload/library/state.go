@@ -1,5 +1,8 @@
 package library
 
+// This file answers the player's questions about the acquires, the faults and the victim's
+// requests. The answers only steer the probe, and decide no verdict. All times are the Driver's.
+
 import (
 	"slices"
 	"strings"
@@ -12,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
+// status returns the status of a. A nil acquire, which a halted player returns, counts as failed.
 func status(a *executor.Acquisition) executor.Status {
 	if a == nil {
 		return executor.Status{Phase: executor.Done}
@@ -19,30 +23,48 @@ func status(a *executor.Acquisition) executor.Status {
 	return a.Status()
 }
 
-func waiting(a *executor.Acquisition) bool  { return status(a).Phase == executor.Waiting }
-func holding(a *executor.Acquisition) bool  { return status(a).Phase == executor.Holding }
-func open(a *executor.Acquisition) bool     { return status(a).Phase != executor.Done }
-func busy(a *executor.Acquisition) bool     { return status(a).Busy }
-func granted(a *executor.Acquisition) bool  { return status(a).Granted > 0 }
-func released(a *executor.Acquisition) bool { return status(a).Released > 0 && a.Err() == nil }
-func shared(a *executor.Acquisition) bool   { return status(a).Shared }
+// waiting reports whether the acquire has not returned yet, or will be repeated.
+func waiting(a *executor.Acquisition) bool { return status(a).Phase == executor.Waiting }
 
+// holding reports whether the acquire was granted, and no release has begun. The lease may have
+// ended.
+func holding(a *executor.Acquisition) bool { return status(a).Phase == executor.Holding }
+
+// open reports whether the acquire is waiting, holding, or being released.
+func open(a *executor.Acquisition) bool { return status(a).Phase != executor.Done }
+
+// busy reports whether the acquire, or a call on its lease, has not returned.
+func busy(a *executor.Acquisition) bool { return status(a).Busy }
+
+// granted reports whether the acquire was ever granted.
+func granted(a *executor.Acquisition) bool { return status(a).Granted > 0 }
+
+// released reports whether the lease was released without an error.
+func released(a *executor.Acquisition) bool { return status(a).Released > 0 && a.Err() == nil }
+
+// shared reports whether the acquire or its lease is in shared mode.
+func shared(a *executor.Acquisition) bool { return status(a).Shared }
+
+// lacksDeadline reports whether the acquire was granted a lease that does not say when it ends.
 func lacksDeadline(a *executor.Acquisition) bool { return granted(a) && status(a).Validity == 0 }
 
+// some reports whether the predicate is true of any acquire of the set.
 func some(is func(*executor.Acquisition) bool, set []*executor.Acquisition) bool {
 	return slices.ContainsFunc(set, is)
 }
 
-// none returns the condition, for a wait, that is holds for no acquire of the set.
+// none returns a condition for a wait: that the predicate is true of no acquire of the set.
 func none(is func(*executor.Acquisition) bool, set ...*executor.Acquisition) func() bool {
 	return func() bool { return !some(is, set) }
 }
 
+// filter returns a new slice with the acquires of the set of which the predicate is true.
 func filter(is func(*executor.Acquisition) bool, set []*executor.Acquisition) []*executor.Acquisition {
 	return slices.DeleteFunc(slices.Clone(set), func(a *executor.Acquisition) bool { return !is(a) })
 }
 
-// fixed reports whether a lease expires while it is held.
+// fixed reports whether the lock's leases are fixed: the library does not renew them in the
+// background, so they expire while they are held.
 func (p *player) fixed() bool { return !p.probe.Profile.Renewed }
 
 // older reports whether a has a fixed lease that was granted more than age ago.
@@ -50,7 +72,9 @@ func (p *player) older(a *executor.Acquisition, age time.Duration) bool {
 	return p.fixed() && granted(a) && p.Now()-status(a).Granted > age
 }
 
-// superseded reports whether a is of the first lock, which another role has been granted since, in a conflicting mode.
+// superseded reports whether a was granted the first lock, and another role has since been granted
+// that lock in a conflicting mode. The later grant means that the lease of a has ended, or that the
+// lock is broken.
 func (p *player) superseded(a *executor.Acquisition) bool {
 	s := status(a)
 	return s.Granted > 0 && s.Lock == p.locks[0] && slices.ContainsFunc(p.ofRoles, func(b *executor.Acquisition) bool {
@@ -60,38 +84,45 @@ func (p *player) superseded(a *executor.Acquisition) bool {
 	})
 }
 
-// stale reports whether the lease of a has ended, and was not released.
+// stale reports whether the lease of a has ended, and its holder has not released it.
 func (p *player) stale(a *executor.Acquisition) bool {
 	return holding(a) && (p.superseded(a) || p.older(a, p.Lease))
 }
 
-// current reports whether a holds the first lock, and is not stale.
+// current reports whether a holds the first lock, with a lease that is not stale.
 func (p *player) current(a *executor.Acquisition) bool {
 	return holding(a) && status(a).Lock == p.locks[0] && !p.stale(a)
 }
 
-// outlived reports whether the lease of a may have ended for lack of a renewal, though no fault has hit its client.
+// outlived reports whether the lease of a may have expired although no fault has hit its client.
+// That happens when the probe takes too long over its calls, for example because the host stalls.
 func (p *player) outlived(a *executor.Acquisition) bool {
 	return (status(a).Expired || p.older(a, p.Lease)) && !p.hit(status(a).Client)
 }
 
-// unaware reports whether the holder of a knows of no expiry or loss. If the lock has a loss signal, only that counts.
+// unaware reports whether the holder of a still believes in its lease. A holder knows better once
+// it is told of a loss. A deadline that has passed counts only if the lock has no loss signal,
+// because a lock that has the signal must give it.
 func (p *player) unaware(a *executor.Acquisition) bool {
 	s := status(a)
 	knows := s.Lost || s.Expired && !p.probe.Profile.LossSignal
 	return holding(a) && !knows
 }
 
-// mustSignalLoss reports whether the lock has a loss signal, and another client's grant proves a loss.
+// mustSignalLoss reports whether the victim is due a loss signal once another client has been
+// granted the lock. It is not in a semaphore with fixed leases, because the other client may have
+// got a permit that expired elsewhere, and not the victim's.
 func (p *player) mustSignalLoss() bool {
+	// Only a semaphore has clients without a role.
 	mutex := p.scenario.Clients == len(p.of)
 	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
 }
 
-// starved reports whether the host has stalled for a good part of a lease.
+// starved reports whether the host has stalled during this probe for long enough to cost a lease.
 func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.scenario.TTL.D()) }
 
-// hit reports whether a fault has hit a client, or it has crashed.
+// hit reports whether the client has crashed or been hit by a fault. A fault of the store hits all
+// clients, and any other fault only the victim.
 func (p *player) hit(client int) bool {
 	if client == victim {
 		return p.crashed || p.first.fired()
@@ -99,7 +130,8 @@ func (p *player) hit(client int) bool {
 	return p.first.fired() && p.fault.Target == fault.Store
 }
 
-// scope returns how closely the faults so far concern the clients of the acquires.
+// scope returns how directly the faults so far have affected the clients of the acquires in the
+// set. The more directly, the longer a correct lock may take to answer them.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
@@ -111,13 +143,16 @@ func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	return limits.NoFault
 }
 
-// victimTimeout is longer than the victim may need to acquire a free lock, or to learn of a loss.
+// victimTimeout returns a time slightly longer than the victim may need to acquire a free lock, or
+// to learn that it has lost its lease.
 func (p *player) victimTimeout() time.Duration {
 	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
-// sessionAtRisk returns for how much longer the victim's session may expire because it has missed heartbeats.
-// It would take new leases with it.
+// sessionAtRisk returns for how much longer the victim's session may expire because of the
+// heartbeats that it missed during the fault. The result is 0 or less if there is no such risk. In
+// some libraries all leases of a client belong to one session with the store, so its expiry would
+// also end leases that were granted after the fault.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || p.fault.Impact() == fault.Skews {
@@ -126,12 +161,15 @@ func (p *player) sessionAtRisk() time.Duration {
 	return p.fault.healedAt + p.Expiry - p.Now()
 }
 
-// requests returns a client's requests since a true time, without those in the background.
+// requests returns the requests that a client has sent since a time, without those that only set up
+// or maintain a connection.
 func (p *player) requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(p.Log(since), func(q wire.Request) bool { return q.Client != client || q.Background })
 }
 
-// polled reports whether a client has completed a poll since a true time: it has repeated a request.
+// polled reports whether a client has sent the same request twice since a time. A waiter that does
+// so has been refused once, and is polling. Requests in an unknown protocol do not count, because
+// their texts cannot be compared.
 func (p *player) polled(client int, since time.Duration) bool {
 	seen := map[string]bool{}
 	return slices.ContainsFunc(p.requests(client, since), func(q wire.Request) bool {
@@ -141,7 +179,7 @@ func (p *player) polled(client int, since time.Duration) bool {
 	})
 }
 
-// gap returns a time in which a client that renews or polls sends a request.
+// gap returns a time within which a client that is still renewing or polling sends a request.
 func (p *player) gap() time.Duration {
 	m := p.probe.Profile
 	if m.RenewEvery > 0 {
@@ -150,14 +188,16 @@ func (p *player) gap() time.Duration {
 	return timing.PollGap(m.PollEvery.D(), p.Lease)
 }
 
-// silent reports whether the victim has sent no request that names the first lock for a gap.
+// silent reports whether the victim has stopped renewing and polling the first lock: within the
+// last gap, none of its requests has named that lock.
 func (p *player) silent() bool {
 	recent := p.requests(victim, p.Now()-p.gap()+1)
 	return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
 }
 
-// settled reports whether the victim has acted on the start or the end of the fault, whichever was last: a delayed
-// request has been applied, and its calls have returned or polled again.
+// settled reports whether the victim has reacted to the start or the end of the fault, whichever
+// was later. It has once each of its calls has returned or is polling again, and the request that
+// the fault hit has a reply. A victim that has just been restarted has nothing to react to.
 func (p *player) settled() bool {
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }

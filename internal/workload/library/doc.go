@@ -1,0 +1,33 @@
+// Package library plays one probe of a lock library, in the simulator or against a real server. It
+// makes the clients' calls and injects the faults, but judges nothing: package linearizability later
+// finds in the history whatever the probe has provoked. Package script describes the probes, package
+// explore chooses them, and package timing has the lengths of their waits.
+//
+// A probe has three clients, each with a role:
+//
+//   - The victim is the client under test. A fault hits either the victim or the store.
+//   - The contender competes with the victim for the lock. Its acquire is called the rival.
+//   - The observer tries the lock. A try that must be refused is called a challenge.
+//
+// The clients play a script until the fault fires. Two other parts then replace the rest of the
+// script. The reaction is what the clients do while the fault lasts. The recovery follows the fault,
+// and tests that the lock and the victim still work. It may begin with a continuation, a few
+// generated calls that act on whatever the fault has left behind.
+//
+//	           script   reaction                        recovery
+//	victim     --call--X fault ............| continuation | retry, release |         | reuse
+//	contender          |-- acquires --|== stays, or leaves ================|
+//	observer                                              try             try  acquire
+//
+// Some further terms:
+//
+//   - A step is a named part of a probe, whose time and requests are recorded.
+//   - The first lock is the one under test. A few scripts also use others.
+//   - A lease is fixed if the library does not renew it in the background.
+//   - A lease is stale if it has ended, and its holder has not released it.
+//   - A loss signal is a library's way to tell a holder that it has lost its lease.
+//   - A period is how long the lock may stay with a holder that has gone.
+//
+// Begin reading at Play in play.go, and at the type player. The scripts are in sequence.go and
+// scripts.go, the reactions in reactions.go, and the recovery in recovery.go.
+package library
