@@ -1,80 +1,120 @@
 package script
 
+// This file defines the calls of which generated scripts consist, and a model of a correct lock
+// that says when each call can be made. generate.go enumerates the sequences of calls that the
+// model allows.
+
 import "slices"
 
-// Abilities say which calls a lock has.
+// Abilities say which calls a lock has, and how its leases end. They decide which scripts are
+// generated for the lock.
 type Abilities struct {
-	// Shared, Downgrades, Reentrant and ReadInWrite are as in subjects.Subject.
-	Shared, Downgrades, Reentrant, ReadInWrite bool
-	// Manual means that a lease can be renewed manually, and Closes that a client can be closed.
-	Manual, Closes bool
-	// Threads means that the threads of a client exclude each other.
+	// Shared means that the lock can also be acquired in shared mode.
+	Shared bool
+	// Downgrades means that an exclusive lease can be turned into a shared one.
+	Downgrades bool
+	// Reentrant means that a holder can acquire the lock again, and gets an inner lease.
+	Reentrant bool
+	// ReadInWrite means that an exclusive holder can get an inner lease in shared mode.
+	ReadInWrite bool
+	// Manual means that the holder can renew a lease by a call.
+	Manual bool
+	// Closes means that a client can be closed.
+	Closes bool
+	// Threads means that the lock excludes the threads of one client from each other.
 	Threads bool
-	// Fixed means that a lease expires while it is held, and Permanent that it outlasts a crash.
-	Fixed, Permanent bool
+	// Fixed means that a lease is not renewed in the background, and so expires while it is held.
+	Fixed bool
+	// Permanent means that a lease never expires, even if its holder crashes.
+	Permanent bool
 }
 
-// A Holder makes calls.
+// A Holder is a thread that makes the calls of a sequence, whether or not it holds the lock at the
+// moment. It has at most one acquire of the first lock at a time.
 type Holder uint8
 
-// The holders. A and A2 are threads of the victim, B is the contender, and C the observer. C only queues up
-// behind two others. Calls beyond acquire and release are made by A alone.
+// The holders. Only A makes calls such as a renewal or a downgrade, because the victim is the
+// client under test.
 const (
+	// A is the victim's main thread.
 	A Holder = iota
+	// A2 is a second thread of the victim.
 	A2
+	// B is the contender.
 	B
+	// C is the observer. In a sequence it only joins the queue, behind A and B.
 	C
-	Holders // their number
+	// Holders is the number of holders.
+	Holders
 )
 
 func (h Holder) String() string { return [...]string{"A", "A2", "B", "C"}[h] }
 
-// Role returns the client of h.
+// Role returns the index of the client that h belongs to: Victim, Contender or Observer.
 func (h Holder) Role() int { return [...]int{Victim, Victim, Contender, Observer}[h] }
 
-// A Phase is what a holder has asked for so far.
+// A Phase is how far a holder has got with its acquire.
 type Phase uint8
 
-// The phases.
+// The phases. Their order matters: from PhaseHolding on, the holder has a lease to release.
 const (
+	// PhaseIdle means that the holder neither waits for the lock nor has a lease.
 	PhaseIdle Phase = iota
+	// PhaseWaiting means that the holder's acquire has not returned.
 	PhaseWaiting
+	// PhaseHolding means that the holder has a valid lease.
 	PhaseHolding
-	// PhaseStale: the lease has ended, and was not released.
+	// PhaseStale means that the lease has ended, and the holder has not released it.
 	PhaseStale
-	// PhaseUnreleased: the release has failed, and may be repeated.
+	// PhaseUnreleased means that the release has failed, and may be repeated.
 	PhaseUnreleased
 )
 
-// A Lease is the state of a holder.
+// A Lease is the state of one holder's acquire. The zero Lease is that of an idle holder.
 type Lease struct {
-	Phase  Phase
+	Phase Phase
+	// Shared reports whether the acquire or the lease is in shared mode.
 	Shared bool
-	// inner is the verb that has reentered the lease, or "". extended is set by a manual renewal.
-	inner    string
+	// inner is the verb by which the holder got an inner lease, VerbReenter or VerbReadInWrite. It
+	// is empty if there is no inner lease.
+	inner string
+	// extended is set once the lease has been renewed manually. A sequence renews a lease only
+	// once.
 	extended bool
 }
 
-// model is the state of a correct lock. It says which calls are legal, and judges nothing. A real lock may
-// serve its waiters in another order, but has no open acquire where the model has none.
+// A model is the state of a correct lock during a sequence. It says which calls are legal next, and
+// is never used to judge a real lock. A real lock may serve its waiters in another order than the
+// model, but a holder that is idle in the model is idle in the real run too.
+//
+// Besides the rules of a lock, the model has limits that only keep the number of sequences small.
 type model struct {
 	Abilities
+	// leases has the state of each holder, for the first lock.
 	leases [Holders]Lease
-	// other is set while A holds the second lock.
+	// other is set while A holds a second lock, which shows state that a library mixes up between
+	// locks.
 	other bool
-	// busy is set if A makes its next call while its client has another in flight.
+	// busy is set after VerbBusy: A makes its next call while its client has another call in
+	// flight.
 	busy bool
-	// orphan is set while the lease of a crashed holder may last.
+	// orphan is set from a crash until the next grant, because the crashed client's lease may still
+	// be in the store.
 	orphan bool
-	// A sequence lets time pass once, and ends a client once.
-	passed, ended bool
-	// recovering is set after a fault, when no acquire is sure to be granted.
+	// passed is set after VerbPass. A sequence lets time pass only once.
+	passed bool
+	// ended is set after VerbClose or VerbCrash. A sequence ends only one client.
+	ended bool
+	// recovering is set in a continuation, which follows a fault. The fault may have left the lock
+	// taken, so no acquire is sure to be granted, and the holders only try the lock.
 	recovering bool
 }
 
-// maxOpen bounds the acquires that are open at once: enough for a holder and a queue.
+// maxOpen is the most acquires that may be open, that is, not idle, at once. Three are enough for a
+// holder and a queue of two.
 const maxOpen = 3
 
+// count returns how many holders are in one of the phases.
 func (m *model) count(phases ...Phase) (n int) {
 	for _, l := range m.leases {
 		if slices.Contains(phases, l.Phase) {
@@ -84,102 +124,145 @@ func (m *model) count(phases ...Phase) (n int) {
 	return n
 }
 
+// hasRoom reports whether another acquire may begin without exceeding maxOpen. A lease of the
+// second lock counts as an open acquire.
 func (m *model) hasRoom() bool {
 	open := int(Holders) - m.count(PhaseIdle)
 	return open < maxOpen-1 || open < maxOpen && !m.other
 }
 
-// mayAsk reports whether h can begin an acquire. Idle holders are alike, so A2 and C act only if needed.
+// mayAsk reports whether h may begin an acquire in the given mode.
 func (m *model) mayAsk(h Holder, shared bool) bool {
 	if shared && !m.Shared {
 		return false
 	}
 	busy := func(h Holder) bool { return m.leases[h].Phase != PhaseIdle }
-	needed := [Holders]bool{A: m.Threads || !busy(A2), A2: m.Threads && busy(A), B: !m.recovering || !m.ended, C: busy(A) && busy(B)}
+	// Idle holders are interchangeable, so A2 and C act only when the holders before them are in
+	// use. The victim has two acquires at once only if its threads exclude each other. In a
+	// continuation, B acquires nothing more once a client has crashed or been closed.
+	needed := [Holders]bool{
+		A:  m.Threads || !busy(A2),
+		A2: m.Threads && busy(A),
+		B:  !m.recovering || !m.ended,
+		C:  busy(A) && busy(B),
+	}
 	return needed[h] && !busy(h) && m.hasRoom()
 }
 
+// conflicts reports whether a valid lease excludes an acquire in the given mode.
 func (m *model) conflicts(shared bool) bool {
 	return slices.ContainsFunc(m.leases[:], func(l Lease) bool { return l.Phase == PhaseHolding && !(l.Shared && shared) })
 }
 
-// free reports whether every correct lock grants an acquire. A fair one does not let it pass a waiter.
+// free reports whether every correct lock would grant an acquire in the given mode at once. That
+// needs an empty queue too, because a fair lock lets no acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(PhaseWaiting) == 0 }
 
-// has reports whether h is A, and has a lease that it has not released.
+// has reports whether h is A, and has a lease that it has not tried to release. The lease may be
+// stale, because a holder that is unaware of a loss goes on making calls.
 func (m *model) has(h Holder) bool {
 	return h == A && (m.leases[A].Phase == PhaseHolding || m.leases[A].Phase == PhaseStale)
 }
 
-// writes is like has, for an exclusive lease that was not reentered.
+// writes is like has, but the lease must be exclusive, and have no inner lease.
 func (m *model) writes(h Holder) bool {
 	return m.has(h) && !m.leases[A].Shared && m.leases[A].inner == ""
 }
 
-// wake grants the lock to the waiters that it has room for.
+// wake grants the lock to each waiter that no lease excludes, in the order of the holders.
 func (m *model) wake() {
 	for i := range m.leases {
 		if l := &m.leases[i]; l.Phase == PhaseWaiting && !m.conflicts(l.Shared) {
-			l.Phase, m.orphan = PhaseHolding, false
+			l.Phase = PhaseHolding
+			m.orphan = false
 		}
 	}
 }
 
-// end forgets all that the client of h has.
+// end drops all acquires and leases of the client that h belongs to, as a crash or a close does.
 func (m *model) end(h Holder) {
 	for other := range Holders {
 		if other.Role() == h.Role() {
 			m.leases[other] = Lease{}
 		}
 	}
-	m.other, m.ended = m.other && h.Role() != Victim, true
+	m.other = m.other && h.Role() != Victim
+	m.ended = true
 }
 
-// A verb is one kind of call.
+// A verb is one kind of call, with its rules in the model.
 type verb struct {
+	// name is the verb in the name of a sequence, such as "acquire-shared".
 	name string
-	// text describes it in a story.
-	text  string
-	kind  CallKind
+	// text describes the call in a report, such as "acquires shared".
+	text string
+	// kind is the kind of call. It is empty for a verb that makes no call on the first lock.
+	kind CallKind
+	// legal reports whether the holder h may make the call in the state m.
 	legal func(m *model, h Holder) bool
+	// apply changes m to the state after the call.
 	apply func(m *model, h Holder)
 }
 
-// The names of the verbs.
+// The names of the verbs. They apply to the first lock, unless they say otherwise.
 const (
-	VerbAcquire      = "acquire"
-	VerbTry          = "try"
-	VerbWait         = "wait"
-	VerbCancel       = "cancel"
-	VerbRelease      = "release"
-	VerbRenew        = "renew"
-	VerbReenter      = "reenter"
-	VerbReadInWrite  = "read-in-write"
-	VerbLeave        = "leave"
-	VerbDowngrade    = "downgrade"
-	VerbPass         = "pass"
+	// VerbAcquire is a blocking acquire of a lock that is free.
+	VerbAcquire = "acquire"
+	// VerbTry is an acquire that is refused if the lock is held.
+	VerbTry = "try"
+	// VerbWait is a blocking acquire of a lock that is not free. The holder becomes a waiter.
+	VerbWait = "wait"
+	// VerbCancel cancels the acquire of a waiter.
+	VerbCancel = "cancel"
+	// VerbRelease releases a lease, or repeats a release that has failed.
+	VerbRelease = "release"
+	// VerbRenew renews a lease manually.
+	VerbRenew = "renew"
+	// VerbReenter acquires the lock again while holding it, which gives an inner lease.
+	VerbReenter = "reenter"
+	// VerbReadInWrite acquires a shared inner lease while holding the lock exclusively.
+	VerbReadInWrite = "read-in-write"
+	// VerbLeave releases the inner lease.
+	VerbLeave = "leave"
+	// VerbDowngrade turns an exclusive lease into a shared one.
+	VerbDowngrade = "downgrade"
+	// VerbPass lets one and a half leases pass, so that a fixed lease expires, and any other must
+	// be renewed.
+	VerbPass = "pass"
+	// VerbAcquireOther acquires a second lock.
 	VerbAcquireOther = "acquire-other"
+	// VerbReleaseOther releases the second lock.
 	VerbReleaseOther = "release-other"
-	VerbBusy         = "busy"
-	VerbClose        = "close"
-	VerbCrash        = "crash"
+	// VerbBusy keeps another call of the victim in flight during the next call of the sequence.
+	VerbBusy = "busy"
+	// VerbClose closes the client while it has a lease.
+	VerbClose = "close"
+	// VerbCrash kills the client's process, and starts a new one.
+	VerbCrash = "crash"
 
+	// sharedSuffix is added to the name of an acquire or a step in shared mode.
 	sharedSuffix = "-shared"
 )
 
-// verbs lists all calls. Of two scripts that fail alike, a report shows the one with the earlier calls.
+// verbs returns all verbs. Their order is the order in which sequences are generated, so of two
+// scripts that show the same bug, a report shows the one whose verbs come first here.
 func verbs() []verb {
 	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
 }
 
+// acquires returns the three verbs that begin an acquire, in shared or exclusive mode. Here and
+// below, each verb lists its name, text, kind, legal and apply, in that order.
 func acquires(shared bool) []verb {
-	suffix, mode := "", " exclusive"
+	suffix := ""
+	mode := " exclusive"
 	if shared {
-		suffix, mode = sharedSuffix, " shared"
+		suffix = sharedSuffix
+		mode = " shared"
 	}
 	take := func(m *model, h Holder) {
 		if m.free(shared) {
-			m.leases[h], m.orphan = Lease{Phase: PhaseHolding, Shared: shared}, false
+			m.leases[h] = Lease{Phase: PhaseHolding, Shared: shared}
+			m.orphan = false
 		}
 	}
 	return []verb{{
@@ -190,7 +273,9 @@ func acquires(shared bool) []verb {
 		},
 		take,
 	}, {
-		// The observer makes the tries of other clients that are refused.
+		// The contender tries only a free lock, because the observer already makes a try that must
+		// be refused after every call. Nobody tries after a crash, because the result would depend
+		// on whether the crashed client's lease has expired.
 		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
 			needed := h.Role() == Victim || h == B && m.free(shared)
@@ -204,6 +289,7 @@ func acquires(shared bool) []verb {
 	}}
 }
 
+// leaseVerbs returns the verbs that act on an acquire that has already begun, or on its lease.
 func leaseVerbs() []verb {
 	forget := func(m *model, h Holder) { m.leases[h] = Lease{} }
 	reenter := func(name string) func(*model, Holder) {
@@ -240,6 +326,7 @@ func leaseVerbs() []verb {
 	}}
 }
 
+// clientVerbs returns the verbs that concern time, the second lock, or a client as a whole.
 func clientVerbs() []verb {
 	toggle := func(m *model, _ Holder) { m.other = !m.other }
 	return []verb{{
@@ -266,7 +353,8 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return h == A && m.other },
 		toggle,
 	}, {
-		// The delay that keeps the client busy is a fault, and must not hit the poll of a waiter.
+		// The victim is kept busy by delaying its next request. Nobody may be waiting, because the
+		// delay could otherwise hit a waiter's poll.
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering
@@ -278,7 +366,8 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
 		(*model).end,
 	}, {
-		// After a fault, it is the victim's successor that crashes.
+		// In a script, the victim crashes. In a continuation, the contender that has taken the lock
+		// over crashes. A lock that never expires is left out, because it would stay taken.
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
 			mayCrash := h == A && m.leases[h].Phase != PhaseIdle

@@ -1,5 +1,8 @@
 package script
 
+// This file says which faults are injected in each step of a script, and with which reactions. The
+// victim is the client that a fault hits, and the contender competes with it for the lock.
+
 import (
 	"cmp"
 	"iter"
@@ -10,66 +13,87 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// A Reaction is what the clients do while a fault lasts.
+// A Reaction is what the clients do while a fault lasts. The same fault shows different bugs
+// depending on who holds the lock when the fault ends.
 type Reaction string
 
 // The reactions.
 const (
-	// Stays is the default: the contender takes the lock, and still holds it when the fault ends.
+	// Stays is the default: the contender acquires the lock, and still holds it when the fault
+	// ends.
 	Stays Reaction = ""
-	// Leaves means that the contender has come and gone by then. The victim acquires again before it releases.
+	// Leaves means that the contender acquires and releases the lock before the fault ends. The
+	// victim then acquires again before it releases its old lease.
 	Leaves Reaction = "leaves"
-	// CutsIn and CutsInAndLeaves are like those, but the contender makes only one attempt.
-	CutsIn          Reaction = "cuts-in"
+	// CutsIn is like Stays, but the contender tries the lock only once, and does not wait for an
+	// expiry.
+	CutsIn Reaction = "cuts-in"
+	// CutsInAndLeaves is like CutsIn, but the contender releases the lock before the fault ends.
 	CutsInAndLeaves Reaction = "cuts-in-and-leaves"
-	// Tries means that the contender tries much more often than a waiter polls, to show a short overlap.
+	// Tries means that the contender tries the lock much more often than a waiter polls, so that
+	// even a short overlap with the victim's lease shows.
 	Tries Reaction = "tries"
 	// Releases means that the contender releases the lock for which the victim waits.
 	Releases Reaction = "releases"
-	// Overlaps means that the victim makes its next call while the request is in flight.
+	// Overlaps means that the victim makes its next call while the request that the fault hit is
+	// still in flight.
 	Overlaps Reaction = "overlaps"
-	// Retries means that the victim tries the lock after its call has failed, before what that has left behind expires.
+	// Retries means that the victim tries the lock again after its call has failed, before any
+	// record that the failed call has left in the store expires.
 	Retries Reaction = "retries"
-	// Cancels means that the victim cancels its call. With CancelsEarly, the fault ends before the request times out.
-	Cancels      Reaction = "cancels"
+	// Cancels means that the victim cancels its call. The fault lasts until the call returns, or
+	// until its request has had the time to time out.
+	Cancels Reaction = "cancels"
+	// CancelsEarly is like Cancels, but the fault ends before the request times out.
 	CancelsEarly Reaction = "cancels-early"
-	// Brief and Long mean that the clients wait: for less than the timeout of a request, or until the lease has ended.
+	// Brief means that the clients only wait, and the fault ends before a request times out.
 	Brief Reaction = "brief"
-	Long  Reaction = "long"
+	// Long means that the clients only wait until the victim's lease has expired. The contender
+	// asks for the lock only then.
+	Long Reaction = "long"
 )
 
 // Valid reports whether r is one of the reactions.
 func (r Reaction) Valid() bool {
-	return slices.Contains([]Reaction{Stays, Leaves, CutsIn, CutsInAndLeaves, Tries, Releases, Overlaps, Retries, Cancels, CancelsEarly, Brief, Long}, r)
+	return slices.Contains([]Reaction{
+		Stays, Leaves, CutsIn, CutsInAndLeaves, Tries, Releases, Overlaps, Retries, Cancels, CancelsEarly, Brief, Long,
+	}, r)
 }
 
 // ContenderLeaves reports whether the contender releases the lock before the fault ends.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
-// Every effect of package fault is probed with the reaction Stays: at each request if it can fire at one, and at the
-// start of an acquire, a hold and a wait if it can fire at a time. These tables have the exceptions.
+// By default, every effect of package fault is probed with the reaction Stays. An effect that can
+// fire at a request is injected at each request. An effect that can fire at any time is injected at
+// the start of the steps StepAcquire, StepHold and StepWaiting. These tables have the exceptions,
+// so a new effect is probed without an entry.
 var (
+	// unprobed has the effects that no probe of a library injects.
 	unprobed = []fault.Effect{
-		// These are milder or combined forms of effects that are probed. Random runs have them.
+		// These are milder or combined forms of effects that are probed. Random runs inject them.
 		fault.ClockRate, fault.ClockJump, fault.Latency, fault.Jitter, fault.PartitionRequests, fault.PartitionReplies,
 		fault.Hold, fault.PacketLoss, fault.Disconnect, fault.StoreDown,
 		// A library need not withstand these, unless it promises to.
 		fault.ClockStop, fault.ClockBack, fault.Suspend, fault.DuplicateRequest, fault.Refuse,
 		fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord,
-		// These are for applications.
+		// These apply only to the processes of an application.
 		fault.Terminate, fault.KillMain,
 	}
 
-	// inRenewals has the reactions at the requests of a renewal, and inCalls those at other requests.
+	// inRenewals replaces the default reaction for effects at the requests of a renewal.
 	inRenewals = map[fault.Effect][]Reaction{
 		fault.DelayRequest: {Stays, Leaves, Overlaps, CutsIn, CutsInAndLeaves},
 		fault.DelayReply:   {Stays, Leaves, Overlaps, Brief},
 		fault.LoseRequest:  {Stays, Leaves},
 		fault.ResetRequest: {Stays, Leaves},
 		fault.ErrorReply:   {Stays, Leaves},
-		fault.RetryReply:   {Stays, Overlaps}, // even on one connection, the repeated renewal arrives after the release
-		fault.Partition:    {Stays, Tries},
+		// The library is asked to retry, so its renewal can arrive after its release even if both
+		// use one connection.
+		fault.RetryReply: {Stays, Overlaps},
+		fault.Partition:  {Stays, Tries},
 	}
+	// inCalls is like inRenewals, for the requests of all other calls. An empty list means that the
+	// effect is not probed there.
 	inCalls = map[fault.Effect][]Reaction{
 		fault.DelayRequest: {Stays, Leaves, Overlaps, Cancels, CutsIn, CutsInAndLeaves},
 		fault.DelayReply:   {Stays, Leaves, CancelsEarly, Cancels},
@@ -79,11 +103,14 @@ var (
 		fault.RetryReply:   {},
 	}
 
-	// inSteps has the reactions at the start of each step.
+	// inSteps has the reactions to effects that begin with a step, by the name of the step. An
+	// effect that is listed here begins only with the steps that are listed for it.
 	inSteps = map[fault.Effect]map[string][]Reaction{
-		fault.Crash:         {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
-		fault.Partition:     {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
-		fault.Pause:         {StepHold: {Stays, Leaves}, holdShared: {Stays, Leaves}, StepWaiting: {Stays}, VerbDowngrade: {Stays}},
+		fault.Crash:     {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
+		fault.Partition: {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
+		fault.Pause: {
+			StepHold: {Stays, Leaves}, holdShared: {Stays, Leaves}, StepWaiting: {Stays}, VerbDowngrade: {Stays},
+		},
 		fault.StoreFailover: {StepHold: {Stays}},
 		fault.StoreClock:    {StepHold: {Stays}},
 		fault.StoreRestart:  {StepHold: {Stays, Long}, StepWaiting: {Long}},
@@ -92,10 +119,13 @@ var (
 	}
 )
 
+// holdShared is the name of the step in which the victim holds the lock in shared mode.
 const holdShared = StepHold + sharedSuffix
 
-// Faults yields the faults, each with a reaction, that begin at a request of s, of which at has the Op and Nth.
-// If at is zero, it yields those that begin with the step. period is as in limits.Timing.
+// Faults yields each fault that is probed at one point of the step s, once for each reaction to it.
+// The Op and Nth of at pick a request of the victim. If at is zero, the point is the start of the
+// step. period is how long the lock may stay with a holder that has gone, and scales the size of
+// the faults.
 func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {
@@ -111,7 +141,9 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 	}
 }
 
-// probedEffects returns the effects with the shortest stories first. Of two that show a bug alike, a report shows the earlier.
+// probedEffects returns the effects that are probed, those that are easiest to explain first: a
+// crash, and then faults of a message, the network, the process, the clock and the store. The order
+// matters because a report shows the first of the probes that find the same bug.
 func probedEffects() (all []fault.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
@@ -128,7 +160,8 @@ func probedEffects() (all []fault.Info) {
 	return all
 }
 
-// reactions returns the reactions to an effect at the requests of s, or at its start.
+// reactions returns the reactions with which an effect is probed at the requests of s, or at the
+// start of s if atRequest is false. The result is empty if the effect is not probed there.
 func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 	requests := inCalls
 	if s.Call == Renewing {
@@ -138,8 +171,10 @@ func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 	case atRequest && requests[info.Effect] != nil:
 		return requests[info.Effect]
 	case atRequest && (info.OnMessage() || info.Moments != nil):
+		// The effect can fire at a request, and the tables have no entry for it.
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
+		// The effect cannot fire at this kind of point.
 		return nil
 	case inSteps[info.Effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
 		return []Reaction{Stays}
@@ -147,14 +182,20 @@ func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 	return inSteps[info.Effect][s.Name]
 }
 
-// aim returns a fault of the victim or the server, without its amount.
+// aim returns a fault with the effect of info and the trigger at, for the reaction r. It chooses
+// the target, which is the victim or the store, and the moment of the request at which the fault
+// fires. The caller sets the amount.
 func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
 	f := fault.Fault{Effect: info.Effect, Target: Victim, Trigger: at}
 	switch {
 	case info.OnStore():
 		f.Target = fault.Store
 	case at.Nth == 0 || info.OnMessage():
-	case r == Tries: // the lease must end as the last renewal has left it
+		// There is no moment to choose: either there is no request, or the effect has its own
+		// moment.
+	case r == Tries:
+		// This reaction tests the expiry that the previous renewal has set, so the fault must fire
+		// before the store applies this request.
 		f.Moment = fault.Sent
 	default:
 		f.Moment = fault.Applied
@@ -162,7 +203,8 @@ func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
 	return f
 }
 
-// amounts returns the sizes in which an effect is probed.
+// amounts returns the sizes in which an effect is probed, as values of fault.Fault.Amount. An
+// effect that needs no amount is probed once, with 0.
 func amounts(info fault.Info, period time.Duration) []int64 {
 	switch {
 	case info.Effect == fault.ClockOffset:

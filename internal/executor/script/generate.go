@@ -1,5 +1,9 @@
 package script
 
+// This file enumerates the sequences of calls that the model in calls.go allows, and selects those
+// that become scripts: Generate for probes without a fault, Sites for probes with one, and
+// Continuations for the calls after a fault.
+
 import (
 	"fmt"
 	"iter"
@@ -8,7 +12,7 @@ import (
 	"sync"
 )
 
-// A Call is one call of a generated script.
+// A Call is one call of a generated script: a holder and a verb.
 type Call struct {
 	Holder Holder
 	verb   *verb
@@ -17,7 +21,7 @@ type Call struct {
 // Verb returns the name of the call, such as "acquire-shared".
 func (c Call) Verb() string { return c.verb.name }
 
-// Base is like Verb, without the mode of an acquire.
+// Base is like Verb, but without the mode of an acquire: it returns "acquire" for "acquire-shared".
 func (c Call) Base() string {
 	if c.verb.kind != Acquiring {
 		return c.Verb()
@@ -28,10 +32,12 @@ func (c Call) Base() string {
 // Shared reports whether c is an acquire in shared mode.
 func (c Call) Shared() bool { return c.Base() != c.Verb() }
 
-// Acquires reports whether c begins an acquire of the first lock.
+// Acquires reports whether c begins an acquire of the first lock, in any mode and whether it waits
+// or not.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
-// suitsBusy reports whether c can follow VerbBusy: it is a call of A on the first lock.
+// suitsBusy reports whether c can follow VerbBusy, which it can if it is a call of A on the first
+// lock.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -44,7 +50,8 @@ func (c Call) String() string {
 	return c.Holder.String() + "." + c.Verb()
 }
 
-// Text describes the call in a story: who makes it, if anybody, and what it does.
+// Text describes the call for a report, such as "A" and "acquires shared". who is empty for
+// VerbPass, which nobody makes.
 func (c Call) Text() (who, what string) {
 	if c.Verb() == VerbPass {
 		return "", c.verb.text
@@ -52,7 +59,7 @@ func (c Call) Text() (who, what string) {
 	return c.Holder.String(), c.verb.text
 }
 
-// alphabet returns every call by every holder.
+// alphabet returns every combination of a holder and a verb, legal or not.
 var alphabet = sync.OnceValue(func() (calls []Call) {
 	all := verbs()
 	for h := range Holders {
@@ -63,7 +70,8 @@ var alphabet = sync.OnceValue(func() (calls []Call) {
 	return calls
 })
 
-// A Sequence is the calls of a generated script. Its name joins them, as in "A.acquire+B.wait+pass".
+// A Sequence is the calls of a generated script, in order. Its name, which String returns, joins
+// the names of the calls, as in "A.acquire+B.wait+pass".
 type Sequence []Call
 
 func (s Sequence) String() string {
@@ -74,7 +82,8 @@ func (s Sequence) String() string {
 	return strings.Join(names, "+")
 }
 
-// callsByName maps the name of each call to it. For pass, that is the call of A.
+// callsByName returns a map from the name of each call to the call. The name "pass" has no holder.
+// It maps to the call of A, which is the only legal one, because the loop visits A last.
 var callsByName = sync.OnceValue(func() map[string]Call {
 	calls := map[string]Call{}
 	for _, c := range slices.Backward(alphabet()) {
@@ -83,10 +92,11 @@ var callsByName = sync.OnceValue(func() map[string]Call {
 	return calls
 })
 
-// maxCalls bounds a sequence that is read from a file.
+// maxCalls is the most calls that Parse accepts, because a name may come from a file or a flag.
 const maxCalls = 64
 
-// Parse returns the sequence with a name. It does not check that the calls are legal.
+// Parse returns the sequence that has the given name. It does not check that the calls are legal;
+// see Sequence.Legal.
 func Parse(name string) (s Sequence, err error) {
 	for word := range strings.SplitSeq(name, "+") {
 		c, known := callsByName()[word]
@@ -98,7 +108,7 @@ func Parse(name string) (s Sequence, err error) {
 	return s, nil
 }
 
-// calls is like Parse, for a name that is known to be valid.
+// calls is like Parse, but panics if the name is invalid. It is for names in the source code.
 func calls(name string) Sequence {
 	s, err := Parse(name)
 	if err != nil {
@@ -107,7 +117,7 @@ func calls(name string) Sequence {
 	return s
 }
 
-// after returns the state after a call, and whether that is legal.
+// after returns the state that follows the call c, and whether c is legal in the state m.
 func (m model) after(c Call) (_ model, legal bool) {
 	if !c.verb.legal(&m, c.Holder) || m.busy && !c.suitsBusy() {
 		return m, false
@@ -118,13 +128,14 @@ func (m model) after(c Call) (_ model, legal bool) {
 	return m, true
 }
 
-// A transition is a call in a state.
+// A transition is a call, together with the state in which it is made.
 type transition struct {
 	from model
 	call Call
 }
 
-// last returns the last transition of s from m, and whether all its calls are legal.
+// last applies the calls of s to the state m. It returns the last transition, and whether all calls
+// were legal. If one was not, the transition is that of the first illegal call.
 func (m model) last(s Sequence) (t transition, legal bool) {
 	for _, c := range s {
 		t = transition{m, c}
@@ -136,13 +147,14 @@ func (m model) last(s Sequence) (t transition, legal bool) {
 	return t, legal
 }
 
-// Legal reports whether a lock with the given abilities has all calls of s, in their states. A call must follow VerbBusy.
+// Legal reports whether s is a valid script for a lock with the given abilities: each call is legal
+// after those before it, and s does not end with VerbBusy, which needs a call to follow.
 func (s Sequence) Legal(a Abilities) bool {
 	t, legal := model{Abilities: a}.last(s)
 	return legal && t.call.Verb() != VerbBusy
 }
 
-// all yields the legal sequences of n calls from m.
+// all yields every legal sequence of exactly n calls that begins in the state m.
 func (m model) all(n int) iter.Seq[Sequence] {
 	return func(yield func(Sequence) bool) {
 		if n == 0 {
@@ -174,17 +186,22 @@ func (s Sequence) mirror() Sequence {
 	return s
 }
 
-// redundant reports whether another script does the same as s: its mirror image, or s without its last call. The
-// ending holds a renewed lease anyway, and VerbBusy only affects the next call.
+// redundant reports whether another script tests the same as s, so that s need not be run.
 func (m model) redundant(s Sequence) bool {
+	// The last call may add nothing. VerbBusy only affects the call after it. VerbPass adds nothing
+	// if leases are renewed, because every script then ends by holding its leases for that long.
 	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
+	// Without a fault, the victim and the contender are alike. So of a sequence and its legal
+	// mirror image, only the one in which A begins is kept. A sequence with A2 has no mirror image,
+	// because the contender has no second thread.
 	_, mirrored := m.last(s.mirror())
 	return s[0].Holder == B && mirrored && !slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A2 })
 }
 
-// Sequences yields all legal sequences of n calls, up to symmetry.
+// Sequences yields all legal sequences of exactly n calls for a lock with the given abilities,
+// except those that test the same as another sequence.
 func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 	m := model{Abilities: a}
 	return func(yield func(Sequence) bool) {
@@ -196,76 +213,103 @@ func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 	}
 }
 
-// The default depths. Each further call makes about ten times as many scripts.
+// The default lengths of sequences. Each further call makes about ten times as many of them.
 const (
-	// Depth is the number of calls up to which every sequence is a script.
+	// Depth is the length up to which every sequence is run as a script.
 	Depth = 3
-	// Reach is the number of calls up to which a sequence is a script if it makes a new call in some state.
+	// Reach is the length up to which a sequence is run if its last call has not yet been made in
+	// the same state of the model.
 	Reach = 4
-	// Continued is the number of calls in a continuation.
+	// Continued is the greatest length of a continuation.
 	Continued = 2
 )
 
-// Generate returns the default scripts, shortest first: all of up to Depth calls, and up to Reach calls one
-// for each call in each state.
+// Generate returns the scripts that are run without a fault, shortest first. These are all
+// sequences of up to Depth calls, and those of up to Reach calls that end in a transition with
+// which no earlier script ends.
 func Generate(a Abilities) (scripts []Sequence) {
 	seen := map[transition]bool{}
 	for n := 1; n <= Reach; n++ {
 		for s := range Sequences(a, n) {
 			t, _ := model{Abilities: a}.last(s)
 			if n <= Depth || !seen[t] {
-				seen[t], scripts = true, append(scripts, s)
+				seen[t] = true
+				scripts = append(scripts, s)
 			}
 		}
 	}
 	return scripts
 }
 
-// A Situation is the state in which a fault has left the victim and the contender.
+// A Situation is the state in which a fault has left the victim and the contender. It decides which
+// continuations can follow the fault.
 type Situation struct{ Victim, Contender Lease }
 
-// Continuations returns all sequences of up to Continued calls that are legal in a situation, shortest first.
+// Continuations returns the sequences that can be played after a fault that has led to the
+// situation s: all legal ones of up to Continued calls, shortest first.
 func Continuations(a Abilities, s Situation) (all []Sequence) {
 	m := model{Abilities: a, recovering: true}
-	m.leases[A], m.leases[B] = s.Victim, s.Contender
+	m.leases[A] = s.Victim
+	m.leases[B] = s.Contender
 	for n := 1; n <= Continued; n++ {
 		all = slices.AppendSeq(all, m.all(n))
 	}
 	return all
 }
 
-// Sites returns the scripts in whose last call faults begin, shortest first. There is one for each call of
-// the victim, with and without a contender, and on a new and a used lock. There is also one that holds a lease
-// after each call that gives or changes one.
+// Sites returns the scripts into which faults are injected, shortest first. A fault always begins
+// in the last call of such a script, and the earlier calls set the scene.
+//
+// Every fault is probed at every request of that call, so only the shortest script is kept for each
+// site. A site is a call of the victim in circumstances that may change its requests: with or
+// without a contender, on a new or a used lock, and after a crash or not. A hold is a separate site
+// after each verb that gives or changes a lease, because a library may start its renewals
+// separately in each of them.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
-		step, verb, after        string
-		contended, used, crashed bool
+		step      string // the name of the step
+		verb      string // the verb of the last call
+		after     string // the verb that gave the lease or the inner lease, where that matters
+		contended bool   // the contender holds the lock or waits for it
+		used      bool   // the victim acquires a lock that it has released before
+		crashed   bool   // the lease of a crashed client may still be in the store
 	}
 	seen := map[site]bool{}
 	for n := 1; n <= Reach; n++ {
 		for s := range (model{Abilities: a}).all(n) {
 			t, _ := model{Abilities: a}.last(s)
-			used := t.call.Acquires() && slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A && c.Verb() == VerbRelease })
-			at := site{s.step().Name, t.call.Verb(), "", t.from.leases[B].Phase != PhaseIdle, used, t.from.orphan}
+			used := t.call.Acquires() && slices.ContainsFunc(s, func(c Call) bool {
+				return c.Holder == A && c.Verb() == VerbRelease
+			})
+			at := site{
+				step:      s.step().Name,
+				verb:      t.call.Verb(),
+				contended: t.from.leases[B].Phase != PhaseIdle,
+				used:      used,
+				crashed:   t.from.orphan,
+			}
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
 			case s.step().Holds() && origin != VerbAcquire:
+				// For a hold that does not follow a plain acquire, only the preceding verb counts.
+				// Only such holds may need more than Depth calls.
 				at = site{step: at.step, after: origin}
 			case n > Depth:
 				continue
 			case t.call.verb.kind == Reentering:
+				// The release of an inner lease is a site for each verb that gives one.
 				at.after = t.from.leases[A].inner
 			}
 			if at.step != "" && !seen[at] {
-				seen[at], scripts = true, append(scripts, s)
+				seen[at] = true
+				scripts = append(scripts, s)
 			}
 		}
 	}
 	return scripts
 }
 
-// lastVerbOf returns the last call of a holder, without its mode, or "".
+// lastVerbOf returns the verb of the last call of h, without its mode, or "" if h makes no call.
 func (s Sequence) lastVerbOf(h Holder) string {
 	for _, c := range slices.Backward(s) {
 		if c.Holder == h {
@@ -275,23 +319,30 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// everything has all abilities. The step of a sequence does not depend on them.
+// everything describes a lock that has every optional call. step uses it in place of a real lock's
+// abilities, so that the step of a sequence follows from its name alone. Threads is not set, so no
+// fault begins in a sequence that uses A2.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
-// step returns the step that the last call of s is, or the zero Step if no fault begins there.
+// step returns the Step for the last call of s, or the zero Step if no fault is injected in that
+// call.
 func (s Sequence) step() Step {
 	t, legal := model{Abilities: everything}.last(s)
+	// Faults are injected only in simple scenes: no time has passed yet, the victim has no second
+	// lock and is not busy, and the observer is not in the queue.
 	simple := !t.from.passed && !t.from.other && t.from.leases[C].Phase == PhaseIdle
 	if !legal || !simple || s.has(VerbBusy) {
 		return Step{}
 	}
-	own, c := t.from.leases[A], t.call
+	own := t.from.leases[A]
+	c := t.call
 	mode := ""
 	if own.Shared || c.Shared() {
 		mode = sharedSuffix
 	}
 	switch {
 	case own.Phase == PhaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
+		// The call is the contender's, but it makes the waiting victim send requests.
 		return Step{Name: StepHandOff + mode, Call: Acquiring, Repeats: true}
 	case c.Holder != A || c.verb.kind == "":
 		return Step{}
@@ -301,24 +352,32 @@ func (s Sequence) step() Step {
 		return Step{Name: StepWaiting + mode, Call: Acquiring, Repeats: true, Secondary: true}
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
-	case c.Base() == VerbWait: // a watch gets its reply only at the hand-off
+	case c.Base() == VerbWait:
+		// The fault stays armed, because a request that watches the lock gets its reply only when
+		// the lock is released, in the script's ending.
 		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
 	case c.Acquires() && t.from.free(c.Shared()):
+		// After a crash, the acquire polls until the crashed client's lease has expired.
 		return Step{Name: StepAcquire + mode, Call: Acquiring, Repeats: t.from.orphan}
 	case c.Verb() == VerbCancel:
 		return Step{Name: VerbCancel, Call: Acquiring, Secondary: true}
 	case c.Verb() == VerbRelease && t.from.leases[B].Phase == PhaseHolding:
+		// The victim is one of two shared holders, so its release must leave the lock taken.
 		return Step{Name: "release-one", Call: Releasing}
 	}
 	return Step{Name: c.Base() + mode, Call: c.verb.kind}
 }
 
-// Contains reports whether s makes the calls of t in their order, after some renaming of the holders that
-// keeps their clients apart. Any way to acquire counts as a blocking acquire.
+// Contains reports whether s makes all calls of t in their order, possibly with other calls between
+// them. The holders may be renamed, as long as those of one client stay together and those of
+// different clients stay apart. VerbAcquire in t also matches a try or a wait in the same mode. For
+// example, "B.try+A.wait+B.release" contains "A.acquire+A.release".
 func (s Sequence) Contains(t Sequence) bool {
 	return s.contains(t, map[Holder]Holder{})
 }
 
+// contains is like Contains, given the renaming that the calls matched so far have fixed. renamed
+// maps holders of t to holders of s.
 func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	if len(t) == 0 {
 		return true
@@ -330,12 +389,17 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 		if !alike {
 			continue
 		}
+		// VerbPass has no holder to rename.
 		if c.Verb() == VerbPass {
 			return s[i+1:].contains(t[1:], renamed)
 		}
+		// Matching c with want renames want.Holder to c.Holder, which must agree with each earlier
+		// renaming: two holders are the same, or of the same client, in s exactly if they are in t.
 		names := map[Holder]Holder{want.Holder: c.Holder}
 		for from, to := range renamed {
-			alike = alike && (from == want.Holder) == (to == c.Holder) && (from.Role() == want.Holder.Role()) == (to.Role() == c.Holder.Role())
+			holdersAgree := (from == want.Holder) == (to == c.Holder)
+			clientsAgree := (from.Role() == want.Holder.Role()) == (to.Role() == c.Holder.Role())
+			alike = alike && holdersAgree && clientsAgree
 			names[from] = to
 		}
 		if alike && s[i+1:].contains(t[1:], names) {
@@ -345,14 +409,17 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	return false
 }
 
-// The features of a sequence that are no verbs.
+// The results of Sequence.Features that are not the names of verbs.
 const (
+	// FeatureThread is a call by the victim's second thread.
 	FeatureThread = "thread"
+	// FeatureShared is an acquire in shared mode.
 	FeatureShared = "shared"
 )
 
-// Features returns what s does beyond taking, holding and releasing a lock, as every probe does: its other verbs,
-// and its uses of a second thread or of the shared mode, in their order.
+// Features returns what s does beyond acquiring, holding and releasing a lock, which every probe
+// does. The features are the names of its other verbs, FeatureThread and FeatureShared, in the
+// order of the calls and with repetitions. Findings are grouped and titled by them.
 func (s Sequence) Features() (features []string) {
 	for _, c := range s {
 		if c.Holder == A2 {
@@ -368,7 +435,8 @@ func (s Sequence) Features() (features []string) {
 	return features
 }
 
-// Disturbs reports whether s crashes or closes a client, or delays its request.
+// Disturbs reports whether s crashes or closes a client, or delays a request. The victim's process
+// cannot serve another probe after such a sequence.
 func (s Sequence) Disturbs() bool { return s.has(VerbCrash, VerbClose, VerbBusy) }
 
 // has reports whether s has a call with one of the verbs.

@@ -10,40 +10,55 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Probe is one run of a script, with up to two faults.
+// Probe describes one run of a script, with up to two faults. It is stored in a scenario, so that
+// the run can be repeated.
 type Probe struct {
-	// Script is the name of a script or of a Sequence.
+	// Script is the name of a hand-written script, such as "hold", or of a Sequence, such as
+	// "A.acquire+A.release".
 	Script string `json:"script"`
-	// Point is where in the script the fault begins.
+	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is injected at the start of the point's step, from which its trigger counts requests. It is zero in a
-	// run without one.
-	Fault    fault.Fault `json:"fault,omitzero"`
-	Reaction Reaction    `json:"reaction,omitempty"`
-	// Then, if set, is the name of the Sequence that follows the fault.
+	// Fault is the first fault, or the zero Fault in a run without one. It is armed at the start of
+	// the step that Point names, and its trigger counts requests from there.
+	Fault fault.Fault `json:"fault,omitzero"`
+	// Reaction is what the clients do while the first fault lasts.
+	Reaction Reaction `json:"reaction,omitempty"`
+	// Then is the name of the continuation, a Sequence whose calls are made after the first fault
+	// has ended. It is empty if there is none.
 	Then string `json:"then,omitempty"`
-	// Second is a fault at a request that the first one has caused.
+	// Second is the second fault, or zero. It usually hits a request that the victim sends only
+	// because of the first fault, such as a retry.
 	Second Second `json:"second,omitzero"`
-	// Strict makes every limitation and warning a violation.
+	// Strict makes the checker report as a violation what would otherwise be a limitation or a
+	// warning.
 	Strict bool `json:"strict,omitempty"`
-	// Profile is what was measured about the lock. Scripts take their timing from it.
+	// Profile is what was measured about the lock in runs without faults. The waits of the script
+	// are derived from it.
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
-// Second is a second fault, which is injected together with the first.
+// Second describes the second fault of a probe. It is armed together with the first, and fires at a
+// later request.
 type Second struct {
-	// Index is the position of its request among those that the first fault has caused, from 1.
-	Index    int         `json:"index"`
-	Fault    fault.Fault `json:"fault"`
-	Reaction Reaction    `json:"reaction,omitempty"`
+	// Index numbers the request that the fault hits, from 1, among those that the first fault has
+	// caused. It only serves to name the probe: the trigger of Fault picks the request.
+	Index int `json:"index"`
+	// Fault is the fault. Its trigger counts requests from the same moment as that of the first
+	// fault.
+	Fault fault.Fault `json:"fault"`
+	// Reaction is what the clients do while the second fault lasts.
+	Reaction Reaction `json:"reaction,omitempty"`
 }
 
-// Point is a request of the victim, or the start of a step.
+// Point is the place in a script at which a fault begins: a request of the victim, or the start of
+// a step.
 type Point struct {
-	// Step is the name of the step, or that of its script if an earlier script has a step of that name.
+	// Step is the name of the step, such as "release". If several scripts have a step of that name,
+	// only the first uses it, and the others use the name of their script, so that the names of
+	// probes stay unique.
 	Step string `json:"step"`
-	// Index is the request's position in the step in a run without faults, from 1. It is 0 for a
-	// fault that begins between requests.
+	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
+	// is 0 for a fault that begins with the step, and not at a request.
 	Index int `json:"index,omitempty"`
 }
 
@@ -53,8 +68,9 @@ func (p Probe) HasFault() bool { return p.Fault.Effect != "" }
 // HasSecond reports whether p has a second fault.
 func (p Probe) HasSecond() bool { return p.Second.Fault.Effect != "" }
 
-// Name returns a name that is unique among the probes of a lock, such as "release/3/delay-request/leaves".
-// The name of a probe without a fault is that of its script.
+// Name returns a name that is unique among the probes of a lock. It joins the step, the index of
+// the request, the fault and the reaction, as in "release/3/delay-request/leaves", followed by any
+// continuation or second fault. A probe without a fault has the name of its script.
 func (p Probe) Name() string {
 	if !p.HasFault() {
 		return p.Script
@@ -72,7 +88,8 @@ func (p Probe) Name() string {
 	return name
 }
 
-// FaultName returns the effect of the first fault, or "". A clock offset is named after its direction.
+// FaultName returns the name of the first fault's effect, or "" if there is no fault. A clock
+// offset is probed in both directions, so its name is "clock-behind" or "clock-ahead".
 func (p Probe) FaultName() string {
 	switch {
 	case p.Fault.Effect != fault.ClockOffset:
@@ -83,7 +100,7 @@ func (p Probe) FaultName() string {
 	return "clock-ahead"
 }
 
-// FindScript returns the probe's script, or the zero Script if there is no such one.
+// FindScript returns the script that p names, or the zero Script if the name is unknown.
 func (p Probe) FindScript() Script {
 	if i := slices.IndexFunc(Scripts(), func(s Script) bool { return s.Name == p.Script }); i >= 0 {
 		return Scripts()[i]
@@ -94,16 +111,17 @@ func (p Probe) FindScript() Script {
 	return Script{}
 }
 
-// Calls returns the calls of the probe's script, and those of its continuation.
+// Calls returns the calls of the probe's script, followed by those of its continuation.
 func (p Probe) Calls() Sequence { return slices.Concat(p.FindScript().Calls, p.Continuation()) }
 
-// Continuation returns the calls that follow the fault, if any.
+// Continuation returns the calls that are made after the first fault, or nil if there are none.
 func (p Probe) Continuation() Sequence {
 	s, _ := Parse(p.Then)
 	return s
 }
 
-// FindStep returns the step of the probe's script in which faults begin, or the zero Step.
+// FindStep returns the step of the probe's script in which faults begin. It returns the zero Step
+// if the script has no such step, which is so for all hand-written scripts.
 func (p Probe) FindStep() Step {
 	if s, err := Parse(p.Script); err == nil {
 		return s.step()
@@ -111,7 +129,8 @@ func (p Probe) FindStep() Step {
 	return Step{}
 }
 
-// Validate returns an error if p is no probe of a library.
+// Validate returns an error if p is not a well-formed probe of a library. The probes of
+// applications have other scripts, and are validated by their own workload.
 func (p Probe) Validate() error {
 	switch {
 	case p.FindScript().Name == "":
@@ -130,6 +149,8 @@ func (p Probe) Validate() error {
 	)
 }
 
+// validateFault returns an error if the fault f does not fit its index and its reaction r. The
+// index must be positive if f fires at a request, and 0 otherwise. The zero Fault is valid.
 func validateFault(f fault.Fault, index int, r Reaction) error {
 	switch {
 	case !r.Valid():

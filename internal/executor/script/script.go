@@ -1,48 +1,71 @@
-// Package script describes probes as data: a script, a fault in one of its steps, and the clients' reaction to it.
-// Most scripts are sequences of calls, generated from a model of a correct lock. Package library plays them.
 package script
 
-// The roles of a probe's clients, by index. Only the victim is disturbed.
+// The roles of a probe's clients. Each value is the index of the client that has the role.
 const (
+	// Victim is the client whose calls are under test. A fault hits either the victim or the store.
 	Victim = iota
+	// Contender competes with the victim for the lock.
 	Contender
+	// Observer tries the lock, to test that it is taken or free when it should be.
 	Observer
-	// Roles is the number of roles. Further clients hold all permits of a semaphore but one.
+	// Roles is the number of roles. A probe of a semaphore has further clients, which hold all
+	// permits but one, so that the three roles compete as they would for a mutex.
 	Roles
 )
 
-// The names of steps, which are parts of a probe. The other steps are named after their call.
+// The names of steps. A step is a part of a probe whose time and requests are recorded. A step that
+// is not listed here is named after its call, as "release" is.
 const (
-	StepAcquire     = "acquire"
-	StepHold        = "hold"
-	StepWaiting     = "waiting"
-	StepHandOff     = "hand-off"
-	StepIdle        = "idle"
-	StepEnding      = "ending"       // releases what a sequence has left
-	StepContinue    = "continue"     // makes the calls of a continuation
-	StepRetry       = "retry"        // an acquire by a victim whose lease has ended
-	StepLateRelease = "late-release" // the release of such a lease
-	StepRecover     = "recover"      // tests that the lock is available again
-	StepReuse       = "reuse"        // tests that the victim still works
+	// StepAcquire is the victim's acquire of a lock that no live client holds.
+	StepAcquire = "acquire"
+	// StepHold is a time in which the victim holds the lock.
+	StepHold = "hold"
+	// StepWaiting is a time in which the victim waits for a lock that the contender holds.
+	StepWaiting = "waiting"
+	// StepHandOff lasts from the contender's release until the grant to the waiting victim.
+	StepHandOff = "hand-off"
+	// StepIdle is a time in which the victim neither holds the lock nor waits for it.
+	StepIdle = "idle"
+	// StepEnding releases all that the calls of a sequence have left.
+	StepEnding = "ending"
+	// StepContinue prepares the lock for the calls of a continuation.
+	StepContinue = "continue"
+	// StepRetry is a new acquire by a victim whose lease has ended without a release.
+	StepRetry = "retry"
+	// StepLateRelease is the release of a lease that has already ended.
+	StepLateRelease = "late-release"
+	// StepRecover tests that the lock is available again after a fault.
+	StepRecover = "recover"
+	// StepReuse tests that the clients can still acquire, hold and release the lock.
+	StepReuse = "reuse"
 )
 
-// A Step is the part of a script in which faults begin. Each of the victim's requests in it gets every fault.
+// A Step describes the part of a script in which faults begin, which is the last call of a
+// Sequence. Each request that the victim sends in the step is probed with every fault that applies
+// to it.
 type Step struct {
+	// Name is the name of the step, such as StepHold or "release". It is empty if no fault begins
+	// in the script.
 	Name string
+	// Call is the kind of call that the victim makes in the step.
 	Call CallKind
-	// Repeats is set if the step lasts for a time, and so has as many requests as fit into it.
+	// Repeats is set if the victim polls or renews in the step. The number of its requests then
+	// depends on how long the step lasts, so only the first few of each operation are probed.
 	Repeats bool
-	// Secondary is set if only the requests that no earlier step of its kind has are probed.
+	// Secondary is set if the step mostly sends the same requests as other steps. A request is then
+	// probed only if no earlier step with the same Call has its operation.
 	Secondary bool
-	// StaysArmed is set if a fault may still fire in StepEnding.
+	// StaysArmed is set if a fault that has not fired by the end of the step may still fire in
+	// StepEnding.
 	StaysArmed bool
 }
 
-// Holds reports whether the victim only holds its lease in s.
+// Holds reports whether the victim makes no call in s, and only holds its lease. Its requests are
+// then the library's background renewals.
 func (s Step) Holds() bool { return s.Call == Renewing && s.Repeats }
 
-// CallKind is the kind of call that a step makes. It decides which faults apply, and is part of the ID of a
-// finding.
+// CallKind is the kind of call that a step makes. It decides which faults are injected in the step,
+// and is part of the ID of a finding.
 type CallKind string
 
 // The kinds of calls.

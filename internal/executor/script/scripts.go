@@ -6,38 +6,58 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// A Script is what the clients of a probe do until its fault fires.
+// A Script names what the clients of a probe do until its fault fires. It is either generated, and
+// then consists of its Calls, or written by hand in package library.
 type Script struct {
-	// Name is that of the probe without a fault.
+	// Name identifies the script. It is also the name of the probe that runs the script without a
+	// fault.
 	Name string
-	// Title begins the title of a finding without a fault, as in "A long hold gives two holders". A generated
-	// script has none.
+	// Title is the subject of the title of a finding that needs no fault: "A long hold" in "A long
+	// hold gives two holders". It is empty for a generated script.
 	Title string
-	// Calls are those of a generated script. For another, they are the shortest sequence that it contains: once a
-	// part of that has failed, the script is skipped.
+	// Calls are the calls of a generated script. For a hand-written script, they are a short
+	// sequence that does in brief what the script does at length. Once a part of that sequence has
+	// shown a bug, the script is skipped, because it would show the same bug again.
 	Calls Sequence
 }
 
-// The scripts that are not generated: those from which a lock is measured, and those that need more time or more
-// calls than a sequence has.
+// The names of the hand-written scripts. The first six measure the lock. The others need more time
+// or more calls than a generated sequence has.
 const (
-	Once          = "once"
-	Waiter        = "wait"
-	Hold          = "hold"
-	Crashed       = "expiry"
-	Idle          = "idle"
-	Threads       = "threads"
-	Marathon      = "marathon"
+	// Once acquires the lock once, which shows the validity that a lease reports.
+	Once = "once"
+	// Waiter hands the lock to a waiting client, which shows how long a hand-off takes.
+	Waiter = "wait"
+	// Hold holds the lock for several leases, which shows whether and how often it is renewed.
+	Hold = "hold"
+	// Crashed lets a holder crash, which shows how long a takeover takes.
+	Crashed = "expiry"
+	// Idle leaves a client idle between two turns, which shows the requests that it sends without a
+	// lease.
+	Idle = "idle"
+	// Threads lets two threads of one client acquire the lock, which shows whether they exclude
+	// each other.
+	Threads = "threads"
+	// Marathon is like Hold, for many more leases.
+	Marathon = "marathon"
+	// MarathonCrash lets a holder crash after as long a hold as that of Marathon.
 	MarathonCrash = "marathon-crash"
-	LongWait      = "long-wait"
-	Burst         = "burst"
-	TryBurst      = "try-burst"
+	// LongWait keeps a client waiting for longer than a lease lasts, and then tests the lease that
+	// it gets.
+	LongWait = "long-wait"
+	// Burst lets three clients take turns as fast as they can, with blocking acquires.
+	Burst = "burst"
+	// TryBurst is like Burst, with acquires that only try the lock.
+	TryBurst = "try-burst"
+	// TakeoverBurst lets three clients try the lock of a crashed holder at the same instant.
 	TakeoverBurst = "takeover-burst"
 )
 
-// Scripts returns the scripts that are not generated. The list must not be modified.
+// Scripts returns the hand-written scripts. The caller must not modify the list.
 var Scripts = sync.OnceValue(func() []Script {
-	held, contended, crashed := calls("A.acquire+B.wait+pass"), calls("A.acquire+B.wait+A.release"), calls("A.acquire+A.crash+B.acquire")
+	held := calls("A.acquire+B.wait+pass")
+	contended := calls("A.acquire+B.wait+A.release")
+	crashed := calls("A.acquire+A.crash+B.acquire")
 	return []Script{
 		{Once, "A single acquire", calls("A.acquire")},
 		{Waiter, "A hand-off", contended},
@@ -54,7 +74,9 @@ var Scripts = sync.OnceValue(func() []Script {
 	}
 })
 
-// Suits reports whether s is run for a lock with the given contract and measurements.
+// Suits reports whether s makes sense for a lock that declares the contract c, and was measured as
+// m. For example, a very long hold needs a lease that is renewed, and a takeover needs one that
+// expires.
 func (s Script) Suits(c history.Contract, m history.Profile) bool {
 	switch s.Name {
 	case Crashed:
