@@ -59,7 +59,8 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
 	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
-		"c%d's lease of %s (grant %d) said at %s that it is %s", e.Client, e.Lock, e.Grant, index.Text(e.Time()), fmt.Sprintf(format, args...))
+		"c%d's lease of %s (grant %d) said at %s that it is %s",
+		e.Client, e.Lock, e.Grant, index.Text(e.Time()), fmt.Sprintf(format, args...))
 }
 
 // checkValid checks event i, a query that was answered with "valid", against the holds of its
@@ -197,7 +198,8 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire must have seen the holder if it sent requests, was not very short, and was
 	// undisturbed.
-	sawHolder := ret.Requests > 0 && k.To-k.From >= limits.WaitToSeeHolder(p.TTL) && undisturbed(disturbances, k.Client, k.From, k.To)
+	sawHolder := ret.Requests > 0 && k.To-k.From >= limits.WaitToSeeHolder(p.TTL) &&
+		undisturbed(disturbances, k.Client, k.From, k.To)
 	switch {
 	case ret.TimedOut && !limited:
 		return "reported its wait limit before reaching it" + index.DetailSuffix(ret.Detail), -1
@@ -261,13 +263,15 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	case refused && ret.Holder == nil && x.mayBeReserved(l, k.Began, k.To, p):
 		// A refusal without a holder means that the lock is free, but reserved for a waiter.
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
-			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
+			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)",
+				g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
 		return "", -1
 	case !refused && ret.Holder == nil:
 		// The inspect reported the lock as free.
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
-			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)", g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
+			return fmt.Sprintf("reported it free, but c%d had held it since %s (grant %d)",
+				g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
 		}
 	}
 	if p.Promises.Tokens {
@@ -299,7 +303,8 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		owns := g.Token == ret.Token && g.Mode == history.Exclusive
 		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {
-			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)", *ret.Holder, ret.Token, g.Client, g.ID), g.Acquire.Ended
+			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)",
+				*ret.Holder, ret.Token, g.Client, g.ID), g.Acquire.Ended
 		}
 	}
 	return "", -1

@@ -1,5 +1,9 @@
 package promises
 
+// This file words the violations of lock-linearizability, which linearizability.go finds. A
+// conflict is a set of holds that no sequential lock could have produced, and from which no hold
+// can be left out (see model.Conflict).
+
 import (
 	"fmt"
 	"slices"
@@ -10,11 +14,17 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// describeConflict describes holds of leaseHolds that porcupine found not linearizable.
+// describeConflict returns the violation for a conflict among the holds that LeaseHolds returned
+// for l. conflict[0] is the hold that completed the conflict: a grant, or a response that named a
+// holder.
 func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *history.Params) verdict.Property {
 	if conflict[0].Kind == model.Reported {
+		// LeaseHolds numbers the attempts of a lock after its grants.
 		return x.wrongHolder(l, l.Attempts[conflict[0].ID-len(l.Grants)])
 	}
+	// Cite the acquire of every grant in the conflict. For the grants that were in the way of
+	// conflict[0], or a grant that contradicts itself, also cite the events that show how long the
+	// grant lasted.
 	var events []int
 	for _, h := range conflict {
 		g := l.Grants[h.ID]
@@ -25,10 +35,14 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	}
 	events = index.SortedUnique(events)
 	before := conflict[len(conflict)-1]
-	g, other := l.Grants[conflict[0].ID], l.Grants[before.ID]
+	g := l.Grants[conflict[0].ID] // the grant that should not have been made
+	other := l.Grants[before.ID]  // the earliest grant that was in its way
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
-	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)", g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
-	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict) // an error leaves the description with tokens
+	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
+		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
+	// Check the conflict again, ignoring tokens. If no conflict remains, the tokens are to blame.
+	// An error also yields nil, and so leads to the description that blames the tokens.
+	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
 		property.Detail += ", and the responses about this grant contradict each other: " + contradiction(g)
@@ -37,6 +51,7 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 			g.Token, other.Client, other.Token, index.Text(other.Acquire.To), other.ID)
 	case len(conflict) == 2:
 		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
+		// The size is how much longer the other grant had to last after g was granted.
 		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
 	default:
 		property.Detail += fmt.Sprintf(", which contradicts the responses about %d other grants", len(conflict)-1)
@@ -44,12 +59,14 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	return property
 }
 
-// whyStillHeld explains why a grant still held the lock.
+// whyStillHeld returns a clause for a message, which says why g cannot yet have ended when a
+// conflicting grant was made.
 func whyStillHeld(g *index.Grant, p *history.Params) string {
 	switch {
 	case g.Release.Succeeded() && g.Proof(&p.Promises) != history.ReleaseProvesNothing:
 		return "it was not released until " + index.Text(g.Release.From)
 	case g.Release.Phase() != history.PhaseInvalid && g.Release.Phase() != history.Fail && !g.Release.Result.NotApplied:
+		// A release was made and may have ended the grant, but not before its invoke.
 		return "it was released at " + index.Text(g.Release.From) + " at the earliest"
 	}
 	if g.Expiry >= index.Never {
@@ -62,14 +79,16 @@ func whyStillHeld(g *index.Grant, p *history.Params) string {
 	return fmt.Sprintf("%s at %s, it could not expire before %s", what, index.Text(g.Extended), index.Text(g.Expiry))
 }
 
-// contradiction explains which responses about one grant are inconsistent.
+// contradiction returns a clause for a message, which says how the responses about the single grant
+// g contradict each other. g.Refusal is the first failed renewal that proves the loss of the lease.
 func contradiction(g *index.Grant) string {
 	switch {
 	case g.Renewal.Succeeded() && g.Renewal.To > g.Refusal.To:
 		return fmt.Sprintf("a renewal reported it lost at %s, but one succeeded at %s",
 			index.Text(g.Refusal.To), index.Text(g.Renewal.To))
 	case g.Refusal.To != index.Never && g.Release.Succeeded():
-		return fmt.Sprintf("a renewal reported it lost at %s, but its release succeeded at %s", index.Text(g.Refusal.To), index.Text(g.Release.ReturnedAt()))
+		return fmt.Sprintf("a renewal reported it lost at %s, but its release succeeded at %s",
+			index.Text(g.Refusal.To), index.Text(g.Release.ReturnedAt()))
 	case g.Refusal.To != index.Never:
 		return fmt.Sprintf("a renewal reported it lost at %s, before it could have ended", index.Text(g.Refusal.To))
 	case g.Release.Succeeded() && g.Extended > g.Release.ReturnedAt():
@@ -83,13 +102,15 @@ func contradiction(g *index.Grant) string {
 	return "a response shows it holding the lock after it must have ended"
 }
 
-// wrongHolder describes a response that names a client which cannot have held the lock.
+// wrongHolder returns the violation for t, a refused acquire or an inspect whose response names a
+// client that cannot have held l during the call.
 func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(t.To)}
 	property.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
 		t.Client, index.Text(t.From), index.Text(t.To), t.Holder(), l.Name, t.Holder())
 	events := []int{t.Began, t.Ended}
-	// Include the last grant of the reported holder, and a later acquire that may have written its name.
+	// Cite the last grant that the named client had received by then, and the release of that
+	// grant. last is the event of that grant, or -1.
 	last := -1
 	for _, g := range slices.Backward(l.Grants) {
 		if g.Client != t.Holder() || g.Acquire.To > t.To {
@@ -103,6 +124,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		}
 		break
 	}
+	// Also cite the named client's last failed acquire since that grant, because the acquire may
+	// have left the client's name in the record.
 	for _, a := range slices.Backward(l.Attempts) {
 		between := a.Returned() && a.Ended > last && a.Ended < t.Ended
 		if between && a.Client == t.Holder() && a.Op == history.OpAcquire {

@@ -1,5 +1,9 @@
 package promises
 
+// This file checks the property data-kept. Some locks store data together with the lock, which a
+// holder can read (history.OpLoad) and change (history.OpStore). In a history, the data is one
+// number.
+
 import (
 	"cmp"
 	"fmt"
@@ -11,35 +15,42 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// stored is a value that a holder wrote to a lock's data, with the index of the event.
+// A stored is a value of a lock's data, with the event in which a holder read or wrote the value.
 type stored struct {
 	value int64
-	at    int
+	at    int // the index of the event
 }
 
-// dataUse is what a grant did with the data of its lock.
+// A dataUse is what the holder of one grant did with the data of its lock.
 type dataUse struct {
-	found *stored // nil if it did not read
-	// changes are the values that it may have stored. If sure is set, the first was definitely
-	// stored.
+	// found is the value that the holder read, or nil if the holder did not read the data.
+	found *stored
+	// changes are the values that the holder may have left in the store, oldest first. A change is
+	// uncertain at first, because the lock stores it only with a later write, such as a renewal.
 	changes []stored
-	sure    bool
+	// sure means that changes[0] was definitely stored, and so has replaced all earlier values.
+	sure bool
 }
 
 // dataKept checks that a holder reads what earlier holders stored with the lock: the last value
-// that was definitely stored, or one that may have been stored since.
+// that was definitely stored, or a value that may have been stored since.
 //
-//	c0 changes the data to 1, renews, changes it to 2 and crashes      c1 may find 1 or 2
-//
-// Grants are ordered by token or, without tokens, by return.
+// For example, c0 changes the data to 1, renews its lease, changes the data to 2, and crashes. The
+// next holder may read 1 or 2, but no older value.
 func (x *checker) dataKept(_ *history.Params) verdict.Property {
-	reads, uses := 0, x.dataUses()
+	reads := 0
+	uses := x.dataUses()
 	for _, l := range x.Locks {
+		// Put the grants in the order in which they held the lock: by epoch, and then by token.
+		// Grants without tokens stay in the order in which their acquires returned.
 		grants := slices.DeleteFunc(slices.Clone(l.Grants), func(g *index.Grant) bool { return uses[g.ID] == nil })
 		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
 			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))
 		})
-		var possible []stored // the value is unknown before the first read
+		// possible has the values that the data may have now. It is empty while the value is
+		// unknown: at the start and after tampering, until a holder reads the data or definitely
+		// stores a value.
+		var possible []stored
 		epoch := 0
 		for _, g := range grants {
 			use := uses[g.ID]
@@ -49,18 +60,23 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 				continue
 			}
 			if now := l.Epoch(g.Acquire.To); now != epoch {
-				possible, epoch = possible[:0], now
+				possible = possible[:0]
+				epoch = now
 			}
+			// A read must find one of the possible values, and then leaves no other value possible.
 			if use.found != nil {
 				reads++
 				if len(possible) > 0 {
 					x.tally.Count(index.NotExempt)
 				}
-				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool { return s.value == use.found.value }) {
+				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool {
+					return s.value == use.found.value
+				}) {
 					return x.dataViolation(use, possible[0])
 				}
 				possible = append(possible[:0], *use.found)
 			}
+			// Add the holder's changes. An unknown value stays unknown unless a change is sure.
 			if use.sure {
 				possible = possible[:0]
 			}
@@ -72,10 +88,14 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 	if reads == 0 {
 		return notApplicable("no holder read the data of its lock")
 	}
-	return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder"))}
+	return verdict.Property{
+		Verdict: verdict.OK,
+		Detail:  fmt.Sprintf("%s found the data that was stored before", humanize.Counted(reads, "holder")),
+	}
 }
 
-// dataUses returns what each grant did with the data of its lock.
+// dataUses returns, by grant ID, what each holder did with the data of its lock. A grant has an
+// entry if its holder read or changed the data, or released the lock successfully.
 func (x *checker) dataUses() map[int64]*dataUse {
 	uses := map[int64]*dataUse{}
 	for i := range x.Events {
@@ -89,27 +109,41 @@ func (x *checker) dataUses() map[int64]*dataUse {
 	return uses
 }
 
+// add updates u with e, which is event i of the history: a read of the data, the invoke or the
+// confirmation of a change, or a successful release.
 func (u *dataUse) add(i int, e *history.Event) {
 	switch {
 	case e.Op == history.OpLoad:
 		u.found = &stored{e.Value, i}
-	case e.Op == history.OpRelease: // stores the last change, and there are no more
+	case e.Op == history.OpRelease:
+		// A successful release stores the holder's last change, which replaces the earlier changes.
 		if n := len(u.changes); n > 0 {
-			u.changes, u.sure = u.changes[n-1:], true
+			u.changes = u.changes[n-1:]
+			u.sure = true
 		}
 	case e.Phase == history.Invoke:
+		// The holder has passed a new value to the lock, which may store it at any time from now
+		// on.
 		u.changes = append(u.changes, stored{e.Value, i})
 	default:
+		// The lock has confirmed that it stored this value, which replaces the earlier changes.
 		if n := slices.IndexFunc(u.changes, func(s stored) bool { return s.value == e.Value }); n >= 0 {
-			u.changes, u.sure = u.changes[n:], true
+			u.changes = u.changes[n:]
+			u.sure = true
 		}
 	}
 }
 
+// dataViolation returns the violation for a holder that read an impossible value, use.found. last
+// is the last value that the data is known to have had.
 func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
-	e, before := &x.Events[use.found.at], &x.Events[last.at]
+	e := &x.Events[use.found.at]
+	before := &x.Events[last.at]
 	return verdict.Property{
-		Verdict: verdict.Violation, Lock: e.Lock, At: e.At, Events: index.SortedUnique([]int{last.at, use.found.at}),
+		Verdict: verdict.Violation,
+		Lock:    e.Lock,
+		At:      e.At,
+		Events:  index.SortedUnique([]int{last.at, use.found.at}),
 		Detail: fmt.Sprintf("c%d found %d in the data of %s at %s (grant %d), but it was %d since c%d had the lock (grant %d)",
 			e.Client, e.Value, e.Lock, index.Text(e.Time()), e.Grant, last.value, before.Client, before.Grant),
 	}

@@ -1,5 +1,9 @@
 package promises
 
+// This file checks the order in which waiters are granted a lock: the properties starvation and
+// fairness. Both apply only once a waiter has its place, that is, once it has had the time to join
+// the lock's queue of waiters.
+
 import (
 	"cmp"
 	"slices"
@@ -11,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// starvation checks that no client waits while more than WaitGrants grants go to other clients,
-// once faults have healed and it has had the time to join the queue.
+// starvation checks that at most WaitGrants grants go to other clients while one client waits. Only
+// the part of a wait counts in which the faults have healed and the waiter has its place.
 func (x *checker) starvation(p *history.Params) verdict.Property {
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
@@ -23,6 +27,7 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 	}
 	checked := 0
 	for _, k := range x.Waits() {
+		// Find the part of the wait that counts. The part before HealAt is tallied as exempt.
 		from, to := max(k.From, p.HealAt), x.WaitEnd(k)
 		if from > k.From {
 			x.tally.Count(index.ExemptDisturbed)
@@ -37,6 +42,7 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 		}
 		checked++
 		n := x.grantsToOthers(k, from, to-handOffLimit(p), limit)
+		// A wait tests the promise only if the lock was granted during the wait.
 		if n > 0 {
 			x.tally.Count(index.NotExempt)
 		}
@@ -52,6 +58,8 @@ func (x *checker) starvation(p *history.Params) verdict.Property {
 	return x.result(worst, "nobody waited while more than %s went to others", humanize.Counted(limit, "grant"))
 }
 
+// describeEnd returns the time of the event that ended a wait, as text for a message. event is -1
+// if the wait never ended.
 func (x *checker) describeEnd(event int) string {
 	if event < 0 {
 		return "the end of the run"
@@ -59,8 +67,8 @@ func (x *checker) describeEnd(event int) string {
 	return index.Text(x.Events[event].Time())
 }
 
-// timeToEnqueue returns how long an undisturbed acquire of a client may need to take its place among
-// the waiters, or to leave it.
+// timeToEnqueue returns how long an undisturbed acquire of the client may need to join the queue of
+// waiters, or to leave the queue. It returns 0 if the client's round trip is unknown.
 func timeToEnqueue(p *history.Params, client int) time.Duration {
 	if client >= len(p.RoundTrips) {
 		return 0
@@ -68,11 +76,13 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
-// grantsToOthers counts the grants of k's lock to other clients from a time until k stops waiting. The
-// count is exact only if there are more than limit grants in total.
+// grantsToOthers counts the grants of k's lock to other clients, from the time from until k stops
+// waiting. If at most limit grants were made in that time, no violation is possible, and
+// grantsToOthers returns the number of all these grants without looking at whom they went to.
 //
-// A reader that polls needs some time to notice that it may enter, and any number of other readers may
-// enter meanwhile. They do not keep it out, so they count only up to readersUntil.
+// If k is a reader, grants to other readers count only up to the time readersUntil. A reader that
+// polls needs some time to notice that it may share the lock. Any number of other readers may be
+// granted the lock during that time, and they are not what keeps k waiting.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
@@ -87,14 +97,17 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 	return n
 }
 
-// fairness checks that an undisturbed waiter is not overtaken by an acquire that began after the waiter
-// had the time to take its place. Readers do not overtake each other, because they hold the lock together.
+// fairness checks that an undisturbed waiter is not overtaken, that is, that the lock does not go
+// first to an acquire that began after the waiter had its place. Readers do not overtake each
+// other, because they can hold the lock together.
 //
-//	c0  |==== holds ====|
-//	c1     |------waits------------------ - -
-//	c2     takes its place|-acquire-|====        wrong
+//	c0  |======= holds =======|
+//	c1     |--------+--------waits--------------
+//	                ^ c1 has its place
+//	c2                |--waits--|====              wrong: c2 has overtaken c1
 //
-// With StrictOrder that is all. FairAfter alone promises less: see overtakenAfterRelease.
+// With the promise StrictOrder, this rule applies to every acquire. With FairAfter alone, it has
+// the exceptions that overtakenAfterRelease lists.
 func (x *checker) fairness(p *history.Params) verdict.Property {
 	if p.Promises.FairAfter == 0 {
 		return notApplicable("not promised: waiters may be granted a lock in any order")
@@ -106,7 +119,8 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 	disturbances := x.disturbances(p)
 	checked := 0
 	for _, k := range x.Waits() {
-		placed, until := placedBy(k, p), x.WaitEnd(k)
+		placed := placedBy(k, p)
+		until := x.WaitEnd(k)
 		if until <= placed {
 			continue
 		}
@@ -121,7 +135,8 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 		if g != nil {
 			x.violate(k.Lock, g.Acquire.To, until-k.From, []int{k.Began, g.Acquire.Began, g.Acquire.Ended, k.Ended},
 				"c%d waited for %s from %s to %s, but c%d, which asked for it at %s, was granted it at %s (grant %d)",
-				k.Client, k.Lock, index.Text(k.From), index.Text(until), g.Client, index.Text(g.Acquire.From), index.Text(g.Acquire.To), g.ID)
+				k.Client, k.Lock, index.Text(k.From), index.Text(until),
+				g.Client, index.Text(g.Acquire.From), index.Text(g.Acquire.To), g.ID)
 		}
 	}
 	if checked == 0 {
@@ -130,24 +145,33 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 	return x.result(worst, "%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
 }
 
-// placedBy returns the time from which new acquires must not overtake k, if it is undisturbed.
+// placedBy returns the time by which the wait k has its place, if its client is undisturbed. An
+// acquire that begins at that time or later must not overtake k.
 func placedBy(k *index.Call, p *history.Params) time.Duration {
 	at := k.From + timeToEnqueue(p, k.Client)
 	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
-		return at + p.NoticeSlack // even a running client may act that late
+		// Even a client that is not paused may be scheduled up to NoticeSlack late.
+		return at + p.NoticeSlack
 	}
 	return at + p.Promises.FairAfter
 }
 
-// overtakenAtAll returns the first grant that overtook k, which had its place by the time placed, or nil.
-// Only what happened to k's client before that grant can excuse it: the waiter may have lost its place.
-func (x *checker) overtakenAtAll(k *index.Call, placed time.Duration, disturbances []history.Interval) (*index.Grant, index.Exemption) {
+// overtakenAtAll returns the first grant that overtook the wait k, or nil, for a lock that promises
+// StrictOrder. placed is the time by which k had its place.
+//
+// The wait is exempt if its client was disturbed or the record was damaged, because the waiter may
+// then have lost its place. A disturbance or damage that began only after k was overtaken is no
+// excuse.
+func (x *checker) overtakenAtAll(
+	k *index.Call, placed time.Duration, disturbances []history.Interval,
+) (*index.Grant, index.Exemption) {
 	l := x.ByName[k.Lock]
 	var found *index.Grant
 	until := x.WaitEnd(k)
 	lo, hi := l.GrantsIn(placed, x.WaitsBefore(k))
 	for _, g := range l.Grants[lo:hi] {
-		downgraded := g.Acquire.Result.OldToken != 0 // its client has held the lock all along
+		// A downgrade overtakes nobody, because its client has held the lock all along.
+		downgraded := g.Acquire.Result.OldToken != 0
 		if g.Acquire.From >= placed && g.Mode.Excludes(k.Mode) && !downgraded {
 			found = g
 			until = g.Acquire.To
@@ -163,11 +187,18 @@ func (x *checker) overtakenAtAll(k *index.Call, placed time.Duration, disturbanc
 	return found, index.NotExempt
 }
 
-// overtakenAfterRelease is like overtakenAtAll, for a lock that promises only FairAfter. Non-blocking acquires may
-// overtake, and so may the last try of one that has reached its wait limit. After an expiry, the client that has watched
-// the lease longest may be first. A wait is exempt if more than one other client was disturbed during it: if every
-// waiter ahead is silent, those behind may lose their order.
-func (x *checker) overtakenAfterRelease(k *index.Call, placed time.Duration, disturbances []history.Interval) (*index.Grant, index.Exemption) {
+// overtakenAfterRelease is like overtakenAtAll, for a lock that promises FairAfter but not
+// StrictOrder. Such a lock is allowed more:
+//
+//   - A try may overtake. So may an acquire that has reached its wait limit, because it may end
+//     with one last try.
+//   - A takeover may overtake, because after an expiry the lock may go to the client that has
+//     watched the lease for longest.
+//   - A wait is exempt if more than one other client was disturbed during the wait, because the
+//     waiters may lose their order when all waiters ahead of them have stopped responding.
+func (x *checker) overtakenAfterRelease(
+	k *index.Call, placed time.Duration, disturbances []history.Interval,
+) (*index.Grant, index.Exemption) {
 	until := x.WaitEnd(k)
 	switch {
 	case x.DamagedDuring(k.Lock, k.From, until):
@@ -178,10 +209,13 @@ func (x *checker) overtakenAfterRelease(k *index.Call, placed time.Duration, dis
 	lo, hi := x.ByName[k.Lock].GrantsIn(placed, x.WaitsBefore(k))
 	all := x.ByName[k.Lock].Grants
 	for i := max(lo, 1); i < hi; i++ {
-		g, before := all[i], all[i-1]
+		g := all[i]
+		before := all[i-1]
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
+		// g has passed k, which is wrong unless g was a try or may have been a takeover. It was no
+		// takeover if it joined a reader that held the lock, or if the lock had been released.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
@@ -192,8 +226,9 @@ func (x *checker) overtakenAfterRelease(k *index.Call, placed time.Duration, dis
 	return nil, index.NotExempt
 }
 
-// releasedBy reports whether the last of the grants, and the readers that shared it, were released by
-// the given time. Otherwise the next grant may be a takeover.
+// releasedBy reports whether the last of the grants had been released successfully by the time at,
+// and so had the readers just before it that have the same token. If not, a grant at that time may
+// be a takeover. grants must not be empty.
 func releasedBy(grants []*index.Grant, at time.Duration) bool {
 	last := grants[len(grants)-1]
 	for _, g := range slices.Backward(grants) {

@@ -66,7 +66,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 // previous grant had kept k out and was released during the wait.
 func (x *checker) handedOver(k *index.Call) bool {
 	grants := x.ByName[k.Lock].Grants
-	i, granted := slices.BinarySearchFunc(grants, k.Ended, func(g *index.Grant, ret int) int { return cmp.Compare(g.Acquire.Ended, ret) })
+	i, granted := slices.BinarySearchFunc(grants, k.Ended, func(g *index.Grant, ret int) int {
+		return cmp.Compare(g.Acquire.Ended, ret)
+	})
 	if !granted || i == 0 {
 		return false
 	}
@@ -124,7 +126,8 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 			continue
 		}
 		why = index.NotExempt
-		x.violate(k.Lock, due, to-due, []int{k.Began, k.Ended}, "c%d waited for %s from %s to %s although nobody held it, limit %s",
+		x.violate(k.Lock, due, to-due, []int{k.Began, k.Ended},
+			"c%d waited for %s from %s to %s although nobody held it, limit %s",
 			k.Client, k.Lock, index.Text(since), index.Text(to), index.Text(limit))
 	}
 	return why
@@ -199,7 +202,8 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	}
 	// A successful release has freed the lock if the lock promises so. Without that promise, it
 	// must still have freed the lock if no fault kept its request from the store.
-	freed := g.Release.Succeeded() && (f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
+	freed := g.Release.Succeeded() &&
+		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
 	// One release may not be enough if the client may have acquired its own lease again without
 	// knowing, because the client may then have to release the lease more than once.
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
@@ -254,7 +258,8 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	}
 	// A client that keeps running undisturbed has f.limit to free what it may have taken.
 	released := t.Finished + f.limit
-	if t.Returned() && !t.Revived && f.x.measured(t.Ended) && f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
+	if t.Returned() && !t.Revived && f.x.measured(t.Ended) &&
+		f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
 		return index.Span{From: from, To: released}
 	}
 	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or

@@ -8,10 +8,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// An acquire that has ended can still be in the way of others: by a write that took the lock without
-// the caller's knowledge, or by its place among the waiters. This file says for how long.
+// An acquire that has ended can still delay other clients in two ways. One of its writes may have
+// taken the lock without the caller's knowledge, and its entry may still be in the lock's queue of
+// waiters. This file computes how long such leftovers may last, so that the checks of other files
+// do not blame the lock for the delay.
 
-// handOffTrips returns the part of the time for a hand-off that depends on the network.
+// handOffTrips returns the part of the time limit for a hand-off that depends on the network:
+// HandOffRoundTrips round trips of the slowest client, which may be next in line. It returns 0 if
+// the round trips are unknown.
 func handOffTrips(p *history.Params) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
@@ -19,21 +23,30 @@ func handOffTrips(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
-// handOffLimit returns how long a free lock may take to reach a waiter, if no dead waiter is in the way.
+// handOffLimit returns how long a free lock may take to reach a waiter, if no dead entry in the
+// queue is in the way (see place).
 func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
 
-// withdrawnBy returns the time by which the promise Withdraws has undone the writes of t, an acquire whose
-// outcome is unknown. It returns Never if the client may have been unable to do that: it crashed, it was
-// denied access, or it was disturbed for longer than the lock keeps trying.
+// withdrawnBy returns the time by which t, an acquire in doubt, can no longer occupy the lock,
+// because its client has withdrawn it: the client has undone whatever t may have written. A lock
+// that promises Withdraws keeps trying to do that for the promised time. A client that is disturbed
+// needs a few round trips after the end of the disturbance:
 //
-//	fault    [ delayed write, and recovery ]
-//	acquire  |--given up| - - - - - - - - - - trips|    withdrawn by here
-//	         |<------------ Withdraws ------------------>|
+//	disturbance    [==========================]
+//	acquire     |------given up|              |-round trips-|    withdrawn by here
+//	               |<---------- at most Withdraws --------->|
+//
+// withdrawnBy returns index.Never if the client cannot be relied on to withdraw t. That is so if
+// the lock does not promise it, if t is a revived attempt, or if the server was slow. It is also so
+// if the client crashed, was denied access, or was disturbed for longer than the lock keeps trying.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	began := x.WaitEnd(t) // no attempt to withdraw began earlier, except after a fault
+	// began is the earliest time at which the client may have begun to withdraw, and done the time
+	// by which it must have finished. Without a fault, the client begins when its caller stops
+	// waiting. A fault can make it begin earlier, because a request has failed, and finish later.
+	began := x.WaitEnd(t)
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {
 		if affects(d, t.Client, t.From, done) {
@@ -48,35 +61,43 @@ func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []h
 	return done
 }
 
-// crashesBy reports whether the client of k crashed between the invoke of k and the given time.
+// crashesBy reports whether the client of k crashed between the invoke of k and the time at.
 func (x *checker) crashesBy(k *index.Call, at time.Duration) bool {
 	crash := x.CrashAfter(k.Began)
 	return crash >= 0 && x.Events[crash].Time() <= at
 }
 
-// A place is the interval in which an acquire may have been among the waiters of a lock.
+// A place is the interval in which an acquire may have had an entry in the lock's queue of waiters.
 type place struct {
 	index.Span
+	// call is the acquire.
 	call *index.Call
-	// dead means that its client may have left it behind, for the others to time out.
+	// dead means that the client may have failed to remove the entry, for example because it
+	// crashed. The other waiters then have to time the entry out.
 	dead bool
 }
 
-// places returns the place of each acquire of l. A try has one too, since it may take one after it has lost a race.
+// places returns the place of each acquire of l. Even a try has a place, because a try may join the
+// queue after it has lost a race for the lock.
 //
-// A call needs as long to leave its place as to take it. If its client crashes or is disturbed before that,
-// the place may last until a writer that asked later is granted the lock, and so must have passed it.
+// A place normally ends soon after its call, which needs as long to leave the queue as to join it.
+// A dead place may last until a writer that asked later is granted the lock, because only that
+// grant shows that the entry is no longer in the way.
 func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
 	}
+	// gone(t) is the time by which every entry that was in the queue at the time t is gone. Without
+	// StrictOrder, a try or a wait with a limit may pass the queue, so their grants show nothing.
 	gone := x.WritersAfter(l, !p.Promises.StrictOrder)
 	disturbances := x.disturbances(p)
 	var all []place
 	for _, k := range l.Acquires {
+		// left is the time by which the acquire has left the queue.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
 		dead := slowLink(p, k.Client) || x.unmeasured(k) != index.NotExempt
-		if k.Returned() && k.InDoubt() { // it may undo a write before it leaves
+		if k.Returned() && k.InDoubt() {
+			// The client may have to undo a write before it leaves the queue.
 			if withdrawn := x.withdrawnBy(k, p, disturbances); withdrawn == index.Never {
 				dead = true
 			} else {
@@ -86,7 +107,8 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 		for _, d := range disturbances {
 			if affects(d, k.Client, k.From, left) {
 				dead = true
-				left = max(left, d.To) // its requests have arrived by then
+				// A delayed request may still add the entry until the disturbance ends.
+				left = max(left, d.To)
 			}
 		}
 		dead = dead || x.crashesBy(k, left)

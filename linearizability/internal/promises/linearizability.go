@@ -1,5 +1,9 @@
 package promises
 
+// This file checks the property lock-linearizability. It translates the grants and responses of a
+// lock into the holds of package model, which asks Porcupine, a linearizability checker, whether
+// they can be put in a legal order. conflict.go words the violations.
+
 import (
 	"cmp"
 	"time"
@@ -12,20 +16,29 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// lockLinearizability asks porcupine whether a single, sequential lease lock could have given the responses
-// of each lock. Unlike mutual exclusion, it counts the lease of a holder that has crashed or given up. For
-// a semaphore it asks only whether the unexpired leases fit the permits.
+// lockLinearizability checks that a single, sequential lease lock could have given the responses
+// that the clients of each lock received.
+//
+// Mutual exclusion is about the times in which clients consider themselves holders. This property
+// is about the leases in the store. For example, the hold of a client ends when the client crashes,
+// but its lease must keep others out until the promised ShortestLease is over.
+//
+// For a semaphore, the only check is that the unexpired leases never outnumber the permits.
 func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 	if why := whyUncheckable(p); why != "" {
 		return notApplicable(why)
 	}
-	result, answers := verdict.Property{Verdict: verdict.OK}, 0
+	result := verdict.Property{Verdict: verdict.OK}
+	answers := 0
 	for _, l := range x.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
+		// First check that the unexpired leases fit the permits. Leases of one client may overlap
+		// unless the lock promises NoRetake, because they may be the same lease.
 		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
 		if p.Promises.Holders > 1 {
 			continue
 		}
+		// Then check all responses, with their tokens and the holders that they name.
 		m, holds := LeaseHolds(x.pass, l)
 		conflict, err := model.Conflict(x.pass.Context, m, holds)
 		switch {
@@ -42,7 +55,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 	return result
 }
 
-// whyUncheckable returns the reason why no response of the lock could be wrong, or "".
+// whyUncheckable returns the reason why lock-linearizability cannot be checked with the promises in
+// p, or "" if it can be. The check needs a promise that some response could contradict: a shortest
+// lease or, for a lock with one permit, tokens or a release that proves that the lock was held.
 func whyUncheckable(p *history.Params) string {
 	switch promised := &p.Promises; {
 	case promised.ShortestLease > 0:
@@ -57,19 +72,30 @@ func whyUncheckable(p *history.Params) string {
 	return ""
 }
 
-// unexpiredLeases returns the intervals in which the grants of a lock certainly had it. The lease model lets
-// a lease end when its client asks for it again. That does not free the lock, which these intervals show.
+// unexpiredLeases returns the intervals in which the grants of l certainly kept other clients out.
+// Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
+// lease can have ended in the store. It also tallies the grants whose end is uncertain.
+//
+// The check with model.Lease does not cover these intervals completely. That model lets a lease end
+// as soon as its client may have acquired the lock again, but acquiring the lock again does not
+// free it for other clients.
 func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
 		end, _ := possibleEnds(g, p)
 		if p.Holders > 1 {
+			// A permit of a semaphore is relied on only until it may have expired, whatever its
+			// release reports later.
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
-		lease, asReader := *h, *h
+		// A client that acquires its own lease again keeps the lock in the same mode until
+		// g.KeptMode. It may then have become a reader, which still keeps writers out until g.Kept.
+		lease := *h
 		lease.To = max(g.KeptMode, end.From)
-		asReader.To, asReader.Mode = g.Kept, history.Shared
+		asReader := *h
+		asReader.To = g.Kept
+		asReader.Mode = history.Shared
 		if lease.To >= lease.From {
 			leases = append(leases, &lease)
 		}
@@ -80,40 +106,62 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 	return leases
 }
 
-// countDoubt tallies why g may have ended at a time before its release.
+// countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
+// otherwise. end is the earliest time at which g may have ended.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
+	// released is true if no release is in doubt: the release succeeded, or none was made.
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
 	switch {
 	case g.Doubt != index.NotExempt:
 		x.tally.Count(g.Doubt)
 	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(p), max(end, g.Expiry) <= g.Acquire.To:
+		// The release may have failed only because the lease had expired by the holder's clock, or
+		// the lease may have expired before the acquire returned.
 		x.tally.Count(index.ExemptMayHaveExpired)
-	case !released: // even a release that failed may have ended the grant with an earlier attempt
+	case !released:
+		// Even a release that reported failure may have ended the grant, if it was retried after a
+		// first request had taken effect.
 		x.tally.Count(index.ExemptUnknownOutcome)
 	}
 }
 
-// possibleEnds returns when the lease of g may have ended, apart from a gap. A successful release must be the
-// end, if it proves that the lock was held. Otherwise the lease may expire, or end by a release whose outcome is unknown.
-// A lost grant never comes back, so it was held up to its last successful renewal.
+// possibleEnds returns the interval end in which the lease of g may have ended in the store. gap is
+// a part of end in which the lease cannot have ended, and is usually empty.
+//
+// In general, a lease can end once its release was invoked or it may have expired, and no time is
+// known by which it must have ended. It cannot have ended before its last successful renewal was
+// sent, because a lease that the store has ended never comes back. The results of the release and
+// of failed renewals narrow the interval.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
 	release := g.Release.From
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
 	switch {
-	case g.Merged: // its client may hold the lock through another grant, and a response about one may apply to both
+	case g.Merged:
+		// The client may have acquired the same lease again as another grant. A response about one
+		// grant may then be about the other, so the responses narrow nothing.
 		return interval(max(g.Sent, min(g.Expiry, g.Retaken, release)), to), gap
 	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesHeld:
+		// The lock was held until the release, so the lease ended during that call.
 		from, to = max(g.Release.From, g.Extended), g.Release.ReturnedAt()
 	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesGone:
+		// The lease was over when the release returned, but may have expired before.
 		to = g.Release.ReturnedAt()
 	case g.ReleaseFailedInStore(p) && g.Release.From > g.Acquire.To:
+		// The store told the release that the lease was already over.
 		to = g.Release.ReturnedAt()
-	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from: // the release did not take effect
+	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from:
+		// The release did not take effect: either the history says so, or the lease was still
+		// renewed after the last time at which the release could have. So the lease can only
+		// expire.
 		from = max(g.Extended, g.Expiry)
 	case g.Release.NotAfter() > 0:
+		// The release is in doubt. It took effect by NotAfter or never, so the lease cannot end
+		// between that time and its expiry.
 		gap = interval(g.Release.NotAfter(), g.Expiry)
 	}
-	if g.Refusal.From > g.Acquire.To { // a call at the instant of the grant may precede it
+	if g.Refusal.From > g.Acquire.To {
+		// A failed renewal shows that the lease was over. A renewal that was invoked at the very
+		// instant of the grant is ignored, because it may have been ordered before the grant.
 		to = min(to, g.Refusal.To)
 	}
 	return interval(from, to), gap
@@ -123,16 +171,27 @@ func interval(from, to time.Duration) model.Interval {
 	return model.Interval{From: from, To: to}
 }
 
-// LeaseHolds returns the model and the holds by which lock-linearizability checks a lock with one permit. The
-// IDs of the holds count the lock's grants, and then its attempts.
+// LeaseHolds returns the model and the holds with which the property lock-linearizability checks l,
+// a lock with one permit. There is a hold for each grant, and for some of the attempts (see
+// reports). The hold of l.Grants[i] has the ID i, and the hold of l.Attempts[i] has the ID
+// len(l.Grants)+i.
 func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	var holds []*model.Hold
-	asking, certain := index.ClientIntervals{}, index.ClientIntervals{}
+	asking := index.ClientIntervals{}  // when each client had an acquire in progress
+	certain := index.ClientIntervals{} // when each client certainly had the lock
 	for i, g := range l.Grants {
-		h := &model.Hold{ID: i, Client: g.Client, Shared: g.Mode == history.Shared, Token: g.Rank, Reacquired: g.Reacquired}
+		h := &model.Hold{
+			ID:         i,
+			Client:     g.Client,
+			Shared:     g.Mode == history.Shared,
+			Token:      g.Rank,
+			Reacquired: g.Reacquired,
+		}
 		h.Acquire = interval(g.Sent, g.Acquire.To)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
-		if h.End.From > h.Acquire.To { // it has the lock then, so an earlier start cannot help
+		if h.End.From > h.Acquire.To {
+			// The grant certainly had the lock when its acquire returned. Let it start at that
+			// instant, because an earlier start could only add conflicts.
 			h.Acquire.From = h.Acquire.To
 			certain.Of(g.Client).Add(g.Acquire.To, h.End.From)
 		}
@@ -148,25 +207,44 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	return model.Lease{Tokens: p.Promises.Tokens}, holds
 }
 
-// reports returns the responses that name a holder and could be wrong, and the indeterminate acquires that may
-// explain them. A client that is asking may have taken the lock without knowing, and may have lost it again.
+// reports returns the holds that stand for attempts of l. There is a model.Reported hold for each
+// response that names a holder and could be wrong, and a model.Indeterminate hold for each acquire
+// in doubt that may explain one of those responses.
+//
+// asking has the intervals in which each client had an acquire in progress, and certain the
+// intervals in which each client certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
-	last := map[int]time.Duration{} // when each client was last reported
+	// last has, for each client, the end of the last call that named the client as the holder.
+	last := map[int]time.Duration{}
 	for i, t := range l.Attempts {
 		switch {
 		case t.InDoubt() || t.Holder() < 0 || certain.Of(t.Holder()).Overlapping(t.From, t.To) > 0:
+			// The response names nobody, or names a client that did hold the lock during the call.
 		case asking.Of(t.Holder()).Overlapping(t.From, t.To) > 0:
+			// The named client was acquiring the lock. It may have taken the lock without knowing,
+			// and may have lost it again.
 			p.Tally.Count(index.ExemptMayBeHeld)
 		default:
 			last[t.Holder()] = max(last[t.Holder()], t.To)
-			holds = append(holds, &model.Hold{ID: len(l.Grants) + i, Kind: model.Reported, Client: t.Holder(), Acquire: interval(t.From, t.To)})
+			holds = append(holds, &model.Hold{
+				ID:      len(l.Grants) + i,
+				Kind:    model.Reported,
+				Client:  t.Holder(),
+				Acquire: interval(t.From, t.To),
+			})
 		}
 	}
 	for i, t := range l.Attempts {
 		if reported, ok := last[t.Client]; ok && t.InDoubt() && t.From <= reported {
+			// t may have taken the lock, which would explain a later response that names its
+			// client.
 			holds = append(holds, &model.Hold{
-				ID: len(l.Grants) + i, Kind: model.Indeterminate, Client: t.Client, Shared: t.Mode == history.Shared,
-				Acquire: interval(t.From, min(cmp.Or(t.NotAfter(), reported), reported)), End: interval(t.From, index.Never),
+				ID:      len(l.Grants) + i,
+				Kind:    model.Indeterminate,
+				Client:  t.Client,
+				Shared:  t.Mode == history.Shared,
+				Acquire: interval(t.From, min(cmp.Or(t.NotAfter(), reported), reported)),
+				End:     interval(t.From, index.Never),
 			})
 		}
 	}

@@ -1,5 +1,9 @@
 package promises
 
+// This file checks how a lease ends for its holder. The holder must be told of a loss in time (the
+// property loss-notice), must not be told of a loss that has not happened (lease-kept), and must
+// not see an ended lease become valid again (end-is-final).
+
 import (
 	"fmt"
 	"time"
@@ -10,13 +14,15 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// lossNotice checks that a holder is notified within NoticeSlack after its lease expired locally
-// or, if it has no local expiry, after another client acquired the lock. Pauses do not count. A
-// holder that has released the lock, closed its client or crashed need not be notified.
+// lossNotice checks that a holder is notified within NoticeSlack of the loss of its lease. The loss
+// happens when the lease expires by the holder's own clock or, if the history has no such expiry,
+// when another client takes the lock over. Time in which the holder is paused does not count:
 //
-//	expire         deadline
-//	  |--slack-----|              running
-//	  |--[ paused ]--slack-----|  paused in between
+//	loss            deadline
+//	  |-NoticeSlack-|                       the holder is running
+//	  |---[ paused ]----------|             the holder is paused in between
+//
+// A holder that has released the lock, closed its client or crashed need not be notified.
 func (x *checker) lossNotice(p *history.Params) verdict.Property {
 	if !p.Promises.LossNotice {
 		return notApplicable("not promised: a holder may learn of its loss late, or never")
@@ -30,21 +36,27 @@ func (x *checker) lossNotice(p *history.Params) verdict.Property {
 	return x.result(worst, "losses reported in time: %d", x.tally[index.NotExempt]+x.tally[index.ExemptStalled])
 }
 
-// checkNotice checks one grant, whose first hold is h. It was lost at its local expiry or, without one, when
-// another client took over.
+// checkNotice checks that the holder of g was notified within slack, if it lost its lease. h is the
+// first hold of g.
 func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration) {
-	loss, gaveUp := g.Expire, g.GivenUp()
-	var taker *index.Grant
+	loss := g.Expire
+	gaveUp := g.GivenUp()
+	var taker *index.Grant // the grant that took the lock over, if that was the loss
 	if next := x.pass.Takeover(h, h.From, gaveUp); next != nil && g.Expire == index.Never {
-		loss, taker = next.From, next.Grant
+		loss = next.From
+		taker = next.Grant
 	}
 	if gaveUp <= loss {
+		// The lease was never lost, or the holder had released it or crashed by then.
 		return
 	}
 	if taker != nil && g.Tampered <= loss {
-		x.tally.Count(index.ExemptTampered) // the holder learns of that when it renews
+		// Tampering may have allowed the takeover. The holder cannot know of that until it next
+		// renews its lease.
+		x.tally.Count(index.ExemptTampered)
 		return
 	}
+	// The case ends when the holder is notified, or when no notice is needed any more.
 	notified := min(g.Lost, g.GivenUp(), g.Closed, x.End)
 	early := index.ExemptCutShort
 	if notified == g.Lost {
@@ -54,7 +66,9 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 	if !missed {
 		return
 	}
-	why, told, lock := "its lease ended at "+index.Text(g.Expire)+" by its own clock", "was never told of its loss", g.Lock.Name
+	why := "its lease ended at " + index.Text(g.Expire) + " by its own clock"
+	told := "was never told of its loss"
+	lock := g.Lock.Name
 	events := []int{g.Acquire.Ended, g.LastHold().Ended}
 	if taker != nil {
 		events = append(events, taker.Acquire.Ended)
@@ -67,12 +81,15 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 		"c%d held %s (grant %d) and %s: %s, notice was due by %s", g.Client, lock, g.ID, told, why, index.Text(due))
 }
 
-// leaseKept checks that no lease is reported lost within its promised duration since the last
-// extension, unless another client acquired the lock or the record was modified externally.
+// leaseKept checks that no lease is reported lost, by a loss signal or a failed renewal, while it
+// should still be valid. A lease should be valid for the shorter of ShortestLease and ShortestHold
+// after its last extension, which is when the last successful acquire or renewal was sent.
 //
-//	extended                        shortest lease and hold
-//	   |======================================|
-//	                 lost?
+//	extension
+//	    |======= promised to be valid =======|
+//	                 ^ reported lost: wrong
+//
+// A report is exempt if something else may really have ended the lease; see lossExemption.
 func (x *checker) leaseKept(p *history.Params) verdict.Property {
 	valid := index.OrForever(min(p.Promises.ShortestHold, p.Promises.ShortestLease))
 	switch {
@@ -89,10 +106,13 @@ func (x *checker) leaseKept(p *history.Params) verdict.Property {
 	return x.result(first, "no valid lease was reported lost in %s", humanize.Counted(len(x.Grants), "grant"))
 }
 
-// checkLosses checks that g was not reported lost less than valid after an extension, or returns why it may have been.
+// checkLosses records a violation for each report of the loss of g that came less than the duration
+// valid after the last extension, and has no exemption. It returns the exemption of the last early
+// report that has one, or NotExempt.
 func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Promises) (excuse index.Exemption) {
 	for _, l := range g.Losses {
-		e, end := &x.Events[l.Event], l.Extended+valid
+		e := &x.Events[l.Event]
+		end := l.Extended + valid
 		if e.Time() >= end {
 			continue
 		}
@@ -100,7 +120,8 @@ func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Pr
 			excuse = why
 			continue
 		}
-		events, what := []int{g.Acquire.Ended, l.Event}, "reported lost"
+		events := []int{g.Acquire.Ended, l.Event}
+		what := "reported lost"
 		if e.Op == history.OpRenew {
 			what = "refused a renewal"
 		}
@@ -108,23 +129,28 @@ func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Pr
 			events = append(events, g.Renewal.Ended)
 		}
 		x.violate(e.Lock, e.Time(), end-e.Time(), events,
-			"c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: extended at %s, it was valid until at least %s",
+			"c%d's lease of %s (grant %d) was %s at %s although nobody else had acquired the lock: "+
+				"extended at %s, it was valid until at least %s",
 			g.Client, e.Lock, g.ID, what, index.Text(e.Time()), index.Text(l.Extended), index.Text(end))
 	}
 	return excuse
 }
 
-// lossExemption returns what else may have ended the lease: another grant, an indeterminate
-// acquire, or an external modification of the record. Other properties check whether that was
-// legal.
+// lossExemption returns what may really have ended the lease of g before its loss was reported at
+// the time at, or NotExempt if nothing can have. Whether the lease should have ended in that way is
+// for other properties to check.
 func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history.Promises) index.Exemption {
 	l := g.Lock
 	switch {
 	case l.NextTamper(g.Sent) <= at:
 		return index.ExemptTampered
 	case min(g.Expiry, g.Retaken) <= at:
+		// Another call of the same client, such as the release of an older grant, may have ended
+		// it.
 		return index.ExemptOwnLease
 	}
+	// A conflicting grant that returned since the last extension may have replaced g. It cannot
+	// have if both its token and the time of its return show that it came before g.
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
 		earlier := lower && other.Acquire.To < g.Acquire.To
@@ -132,9 +158,13 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 			return index.ExemptMayBeHeld
 		}
 	}
+	// An acquire in doubt may have replaced g, if it can have taken effect since the last
+	// extension.
 	for _, t := range l.Attempts {
 		if t.Revived {
-			continue // it can only create a key that is absent, which ends no lease
+			// The late request of a revived attempt can only create a key that is absent, and that
+			// ends nobody's lease.
+			continue
 		}
 		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {
 			return index.ExemptUnknownOutcome
@@ -143,7 +173,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	return index.NotExempt
 }
 
-// endIsFinal checks that no lease becomes valid again for its holder after its end.
+// endIsFinal checks that a lease that has ended for its holder, by an expiry or a loss signal,
+// never becomes valid again. Every hold of a grant after the first is a violation.
 func (x *checker) endIsFinal(p *history.Params) verdict.Property {
 	if !p.Promises.EndIsFinal {
 		return notApplicable("not promised: a lease may become valid again after its end")

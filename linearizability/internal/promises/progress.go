@@ -1,5 +1,8 @@
 package promises
 
+// This file checks the property progress: once the faults have healed, a lock that is free and
+// requested must be granted in time.
+
 import (
 	"cmp"
 	"fmt"
@@ -14,36 +17,49 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A moment is the time of an event, or the end of the history if that is -1.
+// A moment is a time, with the event that a violation cites for that time.
 type moment struct {
-	at    time.Duration
+	at time.Duration
+	// event is an index into the history, or -1 for the start or the end of the history.
 	event int
 }
 
+// momentOf returns the moment of an event, or the end of the history if event is -1.
 func (x *checker) momentOf(event int) moment { return moment{x.TimeOrEnd(event), event} }
 
 func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
 
-// An idleTime is an interval in which a lock was requested, and had a permit that nobody held.
+// An idleTime is an interval in which a lock was idle: a client was asking for the lock, and the
+// lock or one of its permits was free. idleLock also uses the type for intervals in which only one
+// of the two conditions holds.
 type idleTime struct{ from, to moment }
 
-// progress checks that after HealAt no lock stays requested and free for longer than the bound. It is the form
-// that rule 4 takes in a random run, where it applies only after all faults have healed.
+// progress checks that, after HealAt, no lock stays both requested and free for longer than
+// progressBound. This is the form that the default invariant Progress (rule 4 of
+// docs/reference/checker.md) takes in a random run. Package liveness checks that rule for probes.
 //
-//	c0 |====|                     holds
-//	c1    |------------------ok   waits
-//	        |<---- idle ----->|
+//	c0  |====|
+//	c1     |-------waits--------|====
+//	         |<----- idle ----->|
+//
+// The result is Unknown if there is no violation but nothing was granted after HealAt either,
+// because the run then does not show that the lock still works.
 func (x *checker) progress(p *history.Params) verdict.Property {
-	bound, heal := progressBound(p), p.HealAt
+	bound := progressBound(p)
+	heal := p.HealAt
 	if bound == 0 {
 		return notApplicable("ttl or liveness bound not given")
 	}
-	granted, requested := 0, (*index.Lock)(nil)
+	granted := 0              // the number of locks that were granted after HealAt
+	var requested *index.Lock // the first lock with an acquire in progress after HealAt, or nil
 	for _, l := range x.Locks {
+		// Report at most one violation for each lock.
 		idle := slices.Concat(x.idleLock(l, bound, x.deathsInQueue(l, p)), x.idlePermit(l, p))
 		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
 			x.stuck(l, idle[i], p)
 		}
+		// Each grant after HealAt is a case. Earlier grants are exempt, and so are acquires that
+		// were still open at the end of the history.
 		early := l.GrantsBefore(heal)
 		x.tally[index.ExemptDisturbed] += early
 		x.tally[index.NotExempt] += len(l.Grants) - early
@@ -60,7 +76,8 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 	after := index.Text(heal)
 	switch {
 	case len(x.violations) > 0 || granted > 0:
-		return x.result(first, "%s granted after %s, none stalled for more than %s", humanize.Counted(granted, "lock"), after, index.Text(bound))
+		return x.result(first, "%s granted after %s, none stalled for more than %s",
+			humanize.Counted(granted, "lock"), after, index.Text(bound))
 	case requested == nil:
 		return verdict.Property{Verdict: verdict.Unknown, Detail: "no lock was requested after " + after}
 	}
@@ -69,8 +86,9 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 		requested.Name, after, index.Text(x.End), index.Text(bound), x.errorNote(requested))}
 }
 
-// progressBound returns LivenessTTLs x ttl or, if only the round trip is known, the failover
-// bound: ttl x (1 + 2 drift) + two round trips + one poll. 0 means that there is no bound.
+// progressBound returns how long a lock may be idle, or 0 if p sets no bound. The bound is
+// LivenessTTLs times the ttl. Without LivenessTTLs, it is the time that a waiter needs to take over
+// from a crashed holder, if the round trip to the store is known.
 func progressBound(p *history.Params) time.Duration {
 	ttl := p.TTL
 	switch {
@@ -84,13 +102,18 @@ func progressBound(p *history.Params) time.Duration {
 	return 0
 }
 
+// tooLong reports whether the part of idle after HealAt is longer than progressBound, even with the
+// allowance for stalls of the host and late timers.
 func (x *checker) tooLong(idle idleTime, p *history.Params) bool {
-	from, bound := max(idle.from.at, p.HealAt), progressBound(p)
+	from := max(idle.from.at, p.HealAt)
+	bound := progressBound(p)
 	return idle.to.at-from > bound && idle.to.at > x.Deadline(history.AllClients, from, bound)
 }
 
+// stuck records the violation that l was idle for too long.
 func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
-	from, to, bound := max(idle.from.at, p.HealAt), idle.to.at, progressBound(p)
+	from, to := max(idle.from.at, p.HealAt), idle.to.at
+	bound := progressBound(p)
 	free := "free"
 	if p.Promises.Holders > 1 {
 		free = fmt.Sprintf("held by fewer than %d", p.Promises.Holders)
@@ -100,23 +123,31 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 		index.Text(from), index.Text(to), index.Text(bound), x.errorNote(l))
 }
 
-// idleLock returns the times in which a client asked for a lock that nobody held. Each client counts separately,
-// because only one that keeps watching can detect a dead holder. One that retries counts as watching, unless
-// it has crashed or was closed, or its attempts are more than half the bound apart.
+// idleLock returns the intervals in which a client asked for l while nobody held it. It ignores
+// free periods that are no longer than bound, because they cannot be violations.
 //
-// deaths are the crashes of waiters, in order. A retry queues behind those waiters, so its client's time
-// counts from the last crash before the retry.
+// Each client's time counts separately, because only a client that keeps watching a lock can tell
+// that its holder has died. Several acquires of one client count as one demand for the lock, unless
+// the client crashed or was closed in between, or the gap between them is too long.
+//
+// deaths are the crashes of waiters, in order. A client that asks again joins the queue behind the
+// entries that those waiters have left, so its time counts from the last crash before its acquire.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
-	free, since := []idleTime(nil), moment{0, -1}
+	// Find the periods in which nobody held the lock. since is when all holds so far had ended.
+	var free []idleTime
+	since := moment{0, -1}
 	for _, h := range l.Holds {
 		free = append(free, idleTime{since, moment{h.From, h.Began}})
 		since = slices.MaxFunc([]moment{{h.Known, h.Ended}, since}, byTime)
 	}
 	free = append(free, idleTime{since, x.momentOf(-1)})
 	free = slices.DeleteFunc(free, func(f idleTime) bool { return f.to.at-f.from.at <= bound })
-	demands := map[int]idleTime{} // by client
+	// demands has, for each client, the interval of its latest demand for the lock.
+	demands := map[int]idleTime{}
 	for _, k := range l.Acquires {
-		client, began, ended := k.Client, x.momentOf(k.Began), x.momentOf(k.Ended)
+		// Extend the client's demand by this acquire, or begin a new demand.
+		client := k.Client
+		began, ended := x.momentOf(k.Began), x.momentOf(k.Ended)
 		d, known := demands[client]
 		if !known || began.at-d.to.at > limits.LongestRetryGap(bound) || x.RestartedBetween(client, d.from.event, began.event) {
 			d = idleTime{began, ended}
@@ -126,18 +157,23 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
+		// Intersect the demand so far with each free period that overlaps this acquire.
 		for _, f := range free[sort.Search(len(free), func(i int) bool { return free[i].to.at >= began.at }):] {
 			if f.from.at > ended.at {
 				break
 			}
-			all = append(all, idleTime{slices.MaxFunc([]moment{d.from, f.from}, byTime), slices.MinFunc([]moment{ended, f.to}, byTime)})
+			all = append(all, idleTime{
+				slices.MaxFunc([]moment{d.from, f.from}, byTime),
+				slices.MinFunc([]moment{ended, f.to}, byTime),
+			})
 		}
 	}
 	return all
 }
 
-// deathsInQueue returns, in order, when clients crashed while they asked for l. It returns nothing unless
-// the lock declares that a dead waiter keeps its place for a while.
+// deathsInQueue returns, in order, the moments at which clients crashed during an acquire of l. It
+// returns nil unless the lock declares DeadWaiters, which means that the entry of a crashed waiter
+// stays in the queue for a while.
 func (x *checker) deathsInQueue(l *index.Lock, p *history.Params) (deaths []moment) {
 	if p.Promises.DeadWaiters == 0 {
 		return nil
@@ -152,25 +188,32 @@ func (x *checker) deathsInQueue(l *index.Lock, p *history.Params) (deaths []mome
 }
 
 const (
-	// crashTTLs is how long a permit is lost to an acquire that took it and crashed: a lease, and at
-	// most another until the next poll.
+	// crashTTLs is how long, in ttls, a permit may be unusable if a client took it and crashed
+	// before its acquire returned. The lease lasts for one ttl, and a waiter may need up to another
+	// until it polls again.
 	crashTTLs = 2
-	// transitTrips are the round trips in which a client takes or releases a permit without holding it:
-	// a read and a write.
+	// transitTrips is how many round trips a client needs to take or to release a permit: one read
+	// and one write. During that time the permit is in use, but the history shows no holder.
 	transitTrips = 2
 )
 
-// idlePermit returns the times in which a semaphore had a free permit and a waiter. That may be granted a different
-// permit, so the demand of all clients counts together. A correct lock soon has either no free permit or no waiter:
+// idlePermit returns the intervals in which the semaphore l had both a free permit and a waiter. It
+// returns nil if l is not a semaphore.
+//
+// The demand of all clients counts together, and a grant does not end an interval, because a permit
+// can be stuck while every waiter soon gets another permit. A correct semaphore soon has either no
+// free permit or no waiter. This one always has both:
 //
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
-//	permit 2  - - - - - - - - - - - - - - - - - - -   leaked: its holder does not know
-//	requests  c2, c3   c3, c1   c1, c2   c2, c3
+//	permit 2  . . . . . . . . . . . . . . . . . . .   leaked: no client knows that it has it
+//	waiting    c2, c3   c3, c1   c1, c2   c2, c3
 func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) {
 	if p.Promises.Holders <= 1 {
 		return nil
 	}
-	waiters, holders := map[int]int{}, map[int]int{} // their changes, by event
+	// waiters and holders say by how much each event changes the number of waiters and holders.
+	waiters := map[int]int{}
+	holders := map[int]int{}
 	for _, k := range l.Acquires {
 		waiters[k.Began]++
 		waiters[k.Ended]--
@@ -179,7 +222,12 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		holders[h.Began]++
 		holders[h.Ended]--
 	}
-	waiting, holding, idle, since := 0, 0, false, moment{}
+	// Replay the events of this lock. While the semaphore is idle, since is the start of the
+	// interval.
+	waiting := 0
+	holding := 0
+	idle := false
+	since := moment{}
 	for i := range x.Events {
 		e := &x.Events[i]
 		if e.Lock != l.Name && e.Op != history.OpCrash {
@@ -187,12 +235,16 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		}
 		now := moment{e.Time(), i}
 		if idle {
+			// Record the interval so far. Then move its start forward by the time for which e
+			// explains a permit without a holder, so that this time does not count against the
+			// lock.
 			all = append(all, idleTime{since, now})
 			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {
 			since = now
 		}
-		waiting, holding = waiting+waiters[i], holding+holders[i]
+		waiting += waiters[i]
+		holding += holders[i]
 		idle = waiting > 0 && holding < p.Promises.Holders
 	}
 	if idle {
@@ -201,7 +253,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 	return all
 }
 
-// withoutHolder returns how long a permit may have no holder on account of e, which may end an acquire.
+// withoutHolder returns for how long the event e explains that a permit is in use although the
+// history shows no holder: its client took or released the permit, or may have taken it and
+// crashed. endsAcquire says whether e ends an acquire of the semaphore.
 func withoutHolder(e *history.Event, endsAcquire bool, p *history.Params) time.Duration {
 	takes := e.Op == history.OpAcquire && e.Phase == history.OK
 	releases := e.Op == history.OpRelease && e.Phase != history.Invoke
@@ -214,13 +268,16 @@ func withoutHolder(e *history.Event, endsAcquire bool, p *history.Params) time.D
 	return 0
 }
 
-// errorNote returns a message suffix with the most frequent acquire error of a lock that was
-// never granted. That error is the likely cause.
+// errorNote returns a suffix for a message about a lock that was never granted. The suffix quotes
+// the most frequent error of the lock's acquires, because that error is the likely cause. errorNote
+// returns "" if l was granted, or if no acquire recorded an error.
 func (x *checker) errorNote(l *index.Lock) string {
 	if len(l.Grants) > 0 {
 		return ""
 	}
-	all, seen, text := 0, map[string]int{}, ""
+	all := 0                 // the number of acquires that returned without a grant
+	seen := map[string]int{} // how many of them ended with each error text
+	text := ""               // the most frequent error text so far
 	for _, t := range l.Attempts {
 		if !t.Returned() || t.Op == history.OpInspect || t.Revived {
 			continue

@@ -1,9 +1,3 @@
-// Package promises checks a history against what its lock promises beyond the default invariants (see
-// [history.Promises]). Most of these are promises of the reference lock, such as fairness. Each property
-// has a file, and docs/reference/properties.md lists them.
-//
-// A violation is real for the given history: doubt counts in the lock's favor, within the bounds of
-// docs/reference/evidence.md. Weaker promises never cause more violations.
 package promises
 
 import (
@@ -18,27 +12,41 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// checker is the state of the check of one property.
+// A checker is the state of the check of one property. It embeds the index of the history.
 type checker struct {
 	*index.Index
-	pass       *timeline.Pass
-	tally      *index.Tally // that of pass
+	// pass gives access to the checks that this package shares with the default invariants.
+	pass *timeline.Pass
+	// tally counts the cases of the property. It points to pass.Tally.
+	tally *index.Tally
+	// violations are the violations that have been found so far.
 	violations []verdict.Property
-	placesOf   map[*index.Lock][]place // the results of places so far
+	// placesOf caches the results of the method places. It is nil until the first call.
+	placesOf map[*index.Lock][]place
 }
 
-// violate records a violation at a time, with its size and the events that show it. Events that are -1 are left out.
+// violate records a violation that happened on the given lock at the time at. size is how long the
+// violation lasted or by how much a limit was missed, or 0 if neither applies. events are the
+// events that show the violation, in any order; entries of -1 are ignored. format and args describe
+// the violation in one sentence.
 func (x *checker) violate(lock string, at, size time.Duration, events []int, format string, args ...any) {
 	x.violations = append(x.violations, verdict.Property{
-		Verdict: verdict.Violation, Lock: lock, At: int64(at), Size: int64(size), Detail: fmt.Sprintf(format, args...),
-		Events: index.SortedUnique(events),
+		Verdict: verdict.Violation,
+		Lock:    lock,
+		At:      int64(at),
+		Size:    int64(size),
+		Detail:  fmt.Sprintf(format, args...),
+		Events:  index.SortedUnique(events),
 	})
 }
 
-// Which of its violations a property describes: the earliest, or the largest.
+// A result describes only one of the violations of a property. These are the two ways to choose
+// that violation: first chooses the earliest, and worst the one with the greatest size.
 const first, worst = "first", "worst"
 
-// result returns one of the violations with their count, or else OK with the formatted detail.
+// result returns the result of the check. If violations were recorded, the result is one of them,
+// chosen by which (first or worst), with the number of all violations. Otherwise the result is OK,
+// and format and args give its detail.
 func (x *checker) result(which, format string, args ...any) verdict.Property {
 	if len(x.violations) == 0 {
 		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf(format, args...)}
@@ -52,19 +60,31 @@ func (x *checker) result(which, format string, args ...any) verdict.Property {
 	return p
 }
 
+// notApplicable returns the result n/a, with the reason why the property was not checked.
 func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
-// ofOneHolder has the properties that assume a single holder, and whether each has a promise of its own in p.
+// ofOneHolder returns a map whose keys are the properties that assume a single holder, and so
+// cannot be checked for a semaphore. The value is true if p has a promise that exists only to
+// enable the property. It decides only how Check words the reason for the result n/a.
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
-		verdict.ProtectedEffectFenced: false, verdict.ProtectedEffectUnfenced: false, verdict.DataKept: false,
-		verdict.HolderAnswers: p.Exact, verdict.NoSpuriousRefusal: p.GrantsFree, verdict.HandOff: p.HandOff > 0, verdict.Fairness: p.FairAfter > 0,
+		verdict.ProtectedEffectFenced:   false,
+		verdict.ProtectedEffectUnfenced: false,
+		verdict.DataKept:                false,
+		verdict.HolderAnswers:           p.Exact,
+		verdict.NoSpuriousRefusal:       p.GrantsFree,
+		verdict.HandOff:                 p.HandOff > 0,
+		verdict.Fairness:                p.FairAfter > 0,
 	}
 }
 
-// Check returns the result for a property other than mutual exclusion, without its name and class.
+// Check checks one property against the history of pass, and returns the result with its evidence.
+// The caller fills in the Name and Class of the result.
+//
+// property must be a name in [Properties] other than mutual exclusion, which package safety checks.
+// Each call needs a new pass, because the cases are counted in pass.Tally.
 func Check(pass *timeline.Pass, property string) verdict.Property {
 	p := &pass.Params
 	if promised, ok := ofOneHolder(&p.Promises)[property]; ok && pass.Permits() > 1 {

@@ -5,22 +5,29 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Definition defines a property.
+// A Definition describes one property: when it applies, what it means, and how it is checked.
 type Definition struct {
-	Name  string
+	// Name identifies the property in a verdict, as in "token-order".
+	Name string
+	// Class says whether the property is about safety, liveness, or what a lock tells its clients.
 	Class verdict.Class
+	// check checks the property. It is nil for mutual exclusion, which package safety checks.
 	check func(*checker, *history.Params) verdict.Property
-	// Promise enables the property; without one it always applies. It and Summary are Markdown.
-	Promise, Summary string
+	// Promise names the promises that enable the property, in Markdown. It is empty if the property
+	// applies to every lock.
+	Promise string
+	// Summary says what the property means, in Markdown.
+	Summary string
 }
 
-// Properties lists the properties in the order of Verdict.Properties. It is the source of
-// docs/reference/properties.md.
+// Properties lists the properties in the order in which a verdict reports them. The tables in
+// docs/reference/properties.md are generated from this list.
 var Properties = []Definition{
 	{verdict.MutualExclusion, verdict.Safety, nil, "",
 		"No two clients hold the lock at the same time, except readers, or as many as a semaphore has permits."},
 	{verdict.LockLinearizability, verdict.Safety, (*checker).lockLinearizability, "`shortest_lease`, `tokens` or `release: held`",
-		"A single, sequential lease lock could have given the same responses. For a semaphore, which needs `shortest_lease`, unexpired leases never outnumber permits."},
+		"A single, sequential lease lock could have given the same responses. " +
+			"For a semaphore, which needs `shortest_lease`, unexpired leases never outnumber permits."},
 	{verdict.ProtectedEffectFenced, verdict.Safety, (*checker).fencedEffect, "`tokens`",
 		"A resource that compares fencing tokens accepts no stale access and loses no update."},
 	{verdict.ProtectedEffectUnfenced, verdict.Safety, (*checker).unfencedEffect, "",
@@ -38,7 +45,8 @@ var Properties = []Definition{
 	{verdict.EndIsFinal, verdict.Notice, (*checker).endIsFinal, "`end_is_final`",
 		"A lease that has ended for its holder never becomes valid again."},
 	{verdict.ValidAnswers, verdict.Notice, (*checker).validAnswers, "",
-		"A lease's reported validity agrees with its hold and its last renewal, and no renewal succeeds after another client has held the lock."},
+		"A lease's reported validity agrees with its hold and its last renewal, " +
+			"and no renewal succeeds after another client has held the lock."},
 	{verdict.HolderAnswers, verdict.Notice, (*checker).holderAnswers, "`exact`",
 		"Refused acquires and inspects report the holder correctly."},
 	{verdict.RenewalOff, verdict.Notice, (*checker).renewalOff, "`renewal_off`",

@@ -1,5 +1,10 @@
 package promises
 
+// This file checks the properties protected-effect-fenced and protected-effect-unfenced, which show
+// whether a lock protects the resource that its holders use. In a run, that resource is a counter,
+// which a holder reads and then writes back increased by 1. A fenced resource compares fencing
+// tokens and rejects the accesses of former holders. An unfenced resource accepts every access.
+
 import (
 	"cmp"
 	"fmt"
@@ -10,18 +15,26 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// resource is the state of one lock's resource as its accesses are replayed.
+// A resource is the state of the counter that one lock protects, while protectedEffect replays the
+// accesses to it.
 type resource struct {
-	// value is the last value written (event valueAt), or the first one read.
+	// touched means that an access has been accepted, so that value and valueAt are set.
 	touched bool
-	value   int64
+	// value is the last value that was written or, before any write, the first that was read.
+	value int64
+	// valueAt is the event of the access that set value.
 	valueAt int
-	// newest is the newest grant whose access was accepted, newestExclusive the newest
-	// exclusive one.
-	newest, newestExclusive     *index.Grant
-	newestAt, newestExclusiveAt int
+	// newest is the newest grant with an accepted access (see newerThan), or nil.
+	newest *index.Grant
+	// newestAt is the event of the last access by newest.
+	newestAt int
+	// newestExclusive is the newest writer's grant with an accepted access, or nil.
+	newestExclusive *index.Grant
+	// newestExclusiveAt is the event of the last access by newestExclusive.
+	newestExclusiveAt int
 }
 
+// fencedEffect checks the accesses to the resources that compare fencing tokens.
 func (x *checker) fencedEffect(p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
 		return notApplicable("not promised: grants carry no tokens")
@@ -29,20 +42,26 @@ func (x *checker) fencedEffect(p *history.Params) verdict.Property {
 	return x.protectedEffect(true, p.Promises.Tokens)
 }
 
+// unfencedEffect checks the accesses to the resources that ignore tokens. Its result never affects
+// the verdict, because no lease can keep a paused holder away from such a resource.
 func (x *checker) unfencedEffect(p *history.Params) verdict.Property {
 	return x.protectedEffect(false, p.Promises.Tokens)
 }
 
-// protectedEffect replays the accesses of one kind of resource.
+// protectedEffect replays the accesses to the fenced resources if fenced is set, and otherwise the
+// accesses to the unfenced resources. tokens says whether the lock promises fencing tokens. There
+// are two kinds of violation:
 //
-//   - An access is stale if an access of a newer grant was accepted before it, unless both
-//     are readers. A grant is newer if it has a greater token or, without tokens, came
-//     later.
-//   - A write of v means that its writer had read v-1. If the last value written is a
-//     different one, the writes in between are lost.
+//   - A stale access is one that the resource accepted after an access with a newer grant, unless
+//     both grants are readers.
+//   - A lost update is a write that is not based on the current value. A client that writes v has
+//     read v-1, so if the counter is no longer v-1, the writes in between are lost.
 func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
-	resources := map[string]*resource{}
-	accesses, rejected, lost, stale := 0, 0, 0, map[history.Op]int{}
+	resources := map[string]*resource{} // by the name of the lock
+	accesses := 0
+	rejected := 0
+	lost := 0
+	stale := map[history.Op]int{} // the numbers of stale reads and of stale writes
 	for i := range x.Events {
 		e := &x.Events[i]
 		if e.Op != history.OpRead && e.Op != history.OpWrite || e.Fenced != fenced {
@@ -61,16 +80,20 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 		}
 		switch {
 		case e.Op == history.OpRead && r.touched && e.Value != r.value:
+			// The resource itself, or the recording, is at fault. That says nothing about the lock.
 			return verdict.Property{Verdict: verdict.Unknown, At: e.At, Events: []int{i}, Detail: fmt.Sprintf(
 				"the resource is inconsistent: c%d read %d from the resource of %s at %s, but the last value written was %d",
 				g.Client, e.Value, e.Lock, index.Text(e.Time()), r.value)}
 		case e.Op == history.OpWrite && r.touched && e.Value-1 != r.value:
 			lost++
-			x.violate(e.Lock, e.Time(), 0, []int{r.valueAt, i}, "c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
+			x.violate(e.Lock, e.Time(), 0, []int{r.valueAt, i},
+				"c%d wrote %d to the resource of %s at %s, replacing %d: the updates in between are lost",
 				g.Client, e.Value, e.Lock, index.Text(e.Time()), r.value)
 		}
 		if e.Op == history.OpWrite || !r.touched {
-			r.touched, r.value, r.valueAt = true, e.Value, i
+			r.touched = true
+			r.value = e.Value
+			r.valueAt = i
 		}
 	}
 	summary := fmt.Sprintf("%d accesses, %d rejected", accesses, rejected)
@@ -81,14 +104,21 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 		return x.result(first, "no stale access and no lost update in %s", summary)
 	}
 	p := x.violations[0]
-	p.Count, p.Detail = len(x.violations), fmt.Sprintf("%s, %s, %s in %s; first: %s", humanize.Counted(lost, "lost update"),
-		humanize.Counted(stale[history.OpWrite], "stale write"), humanize.Counted(stale[history.OpRead], "stale read"), summary, p.Detail)
+	p.Count = len(x.violations)
+	p.Detail = fmt.Sprintf("%s, %s, %s in %s; first: %s",
+		humanize.Counted(lost, "lost update"),
+		humanize.Counted(stale[history.OpWrite], "stale write"), humanize.Counted(stale[history.OpRead], "stale read"),
+		summary, p.Detail)
 	return p
 }
 
-// checkOrder applies the access with event i to r, and reports whether it is stale.
+// checkOrder checks event i, an access to r that was accepted from the holder of g. If the access
+// is stale, checkOrder records a violation and returns true. It also updates the newest grants of
+// r.
 func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (stale bool) {
-	e, rival, rivalAt := &x.Events[i], r.newest, r.newestAt
+	e := &x.Events[i]
+	// rival is the newest grant that has accessed the resource and cannot share the lock with g.
+	rival, rivalAt := r.newest, r.newestAt
 	if g.Mode == history.Shared {
 		rival, rivalAt = r.newestExclusive, r.newestExclusiveAt
 	}
@@ -97,7 +127,8 @@ func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (s
 		stale = newerThan(rival, g, tokens)
 	}
 	if stale {
-		x.violate(e.Lock, e.Time(), 0, []int{rivalAt, i}, "c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
+		x.violate(e.Lock, e.Time(), 0, []int{rivalAt, i},
+			"c%d's %v with grant %d of %s was accepted at %s, after c%d's access with grant %d at %s",
 			g.Client, e.Op, g.ID, e.Lock, index.Text(e.Time()), rival.Client, rival.ID, index.Text(x.Events[rivalAt].Time()))
 	}
 	if r.newest == nil || !newerThan(r.newest, g, tokens) {
@@ -109,6 +140,9 @@ func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (s
 	return stale
 }
 
+// newerThan reports whether g is a later grant than other. It compares their tokens if the lock
+// promises tokens and both grants have one. Otherwise it compares their IDs, which number the
+// grants in the order in which they were made.
 func newerThan(g, other *index.Grant, tokens bool) bool {
 	if tokens && g.Token != 0 && other.Token != 0 {
 		return g.Token > other.Token

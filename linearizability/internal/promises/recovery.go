@@ -1,5 +1,8 @@
 package promises
 
+// This file checks the property recovery. It also has checkOverlap and worse, which the check of
+// lock-linearizability uses too.
+
 import (
 	"cmp"
 	"fmt"
@@ -13,14 +16,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// recovery checks that a lock is back to one holder within Promises.Recovery of an incident: a
-// loss of acknowledged writes, or an external modification of its record. It is mutual exclusion
-// from that deadline until the next incident, and the incident excuses no hold then.
+// recovery checks that mutual exclusion holds again within the promised time Recovery after an
+// incident. An incident is a loss of acknowledged writes by the store, or tampering with the lock's
+// record. No lock can prevent a second holder right after an incident, but from the deadline until
+// the next incident, holds must not overlap:
 //
 //	            incident
-//	c0  |==========|=======Recovery|======|
-//	c1                |===================== - -
-//	                   allowed      wrong
+//	               |<-- Recovery -->|
+//	c0  |===========================|=======|
+//	c1                |=============|==============
+//	                      allowed     wrong
 func (x *checker) recovery(p *history.Params) verdict.Property {
 	limit := p.Promises.Recovery
 	switch {
@@ -37,22 +42,28 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 		}
 		found := x.checkOverlap(l, x.recovered(l.Holds, incidents, limit), p.Contract.SharedByThreads)
 		if found.Verdict != verdict.Violation {
-			found.Detail = cmp.Or(found.Detail, "no overlap later than "+index.Text(limit)+" after a lost write or a change from outside")
+			found.Detail = cmp.Or(found.Detail,
+				"no overlap later than "+index.Text(limit)+" after a lost write or a change from outside")
 			result = worse(result, found)
 			continue
 		}
+		// Name the last incident before the overlap. In a probe, l.Tampered lists every server
+		// fault and not only changes from outside, so the general wording is kept.
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
-		at, what := incidents[next-1], "the store lost writes"
+		at := incidents[next-1]
+		what := "the store lost writes"
 		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
 			what = "the record was changed from outside"
 		}
-		found.Detail = fmt.Sprintf("%s at %s, and after the limit of %s, %s", what, index.Text(at), index.Text(limit), found.Detail)
+		found.Detail = fmt.Sprintf("%s at %s, and after the limit of %s, %s",
+			what, index.Text(at), index.Text(limit), found.Detail)
 		result = worse(result, found)
 	}
 	return result
 }
 
-// worse returns the worse of two results, or the earlier of two that are as bad.
+// worse returns the result with the worse verdict. Of two results with the same verdict, it returns
+// the one with the earlier time At, or a if the times are equal too.
 func worse(a, b verdict.Property) verdict.Property {
 	if verdict.Worst(a.Verdict, b.Verdict) != a.Verdict || a.Verdict == b.Verdict && b.At < a.At {
 		return b
@@ -60,7 +71,11 @@ func worse(a, b verdict.Property) verdict.Property {
 	return a
 }
 
-// checkOverlap asks porcupine whether some intervals of a lock fit its permits. An OK has no detail.
+// checkOverlap checks that the given holds of l never need more permits than the lock has. If
+// threadsShare is set, the holds of one client can share a permit. It tallies, as cases, the
+// acquires that were in progress while the holds left no permit free.
+//
+// checkOverlap sorts holds in place. A result of OK has no detail, which the caller must add.
 func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare bool) verdict.Property {
 	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	m := model.Lock{Permits: x.pass.Permits(), ThreadsShare: threadsShare}
@@ -76,12 +91,14 @@ func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare 
 	return x.pass.Overlap(conflict).AsProperty()
 }
 
+// undecided returns the result Unknown for l, after the search for a legal order of its holds has
+// ended with err: the search took too many steps, or was canceled.
 func undecided(l *index.Lock, err error) verdict.Property {
 	return verdict.Property{Verdict: verdict.Unknown, Lock: l.Name, Detail: fmt.Sprintf("%s: undecided: %v", l.Name, err)}
 }
 
-// incidents returns, in order, the times at which a lock's record may have changed without a
-// write by its clients.
+// incidents returns the times at which the record of l was tampered with or the store may have lost
+// writes, in order and without duplicates.
 func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	times := slices.Clone(l.Tampered)
 	for _, at := range p.LostWrites {
@@ -93,16 +110,21 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	return slices.Compact(times)
 }
 
-// recovered returns the parts of holds that lie between their client's deadline after an incident and the next incident.
+// recovered returns the parts of the holds in which the lock must have recovered. Each part lies
+// between the deadline after an incident and the next incident. The deadline is limit after the
+// incident, and later for a holder that was paused. A hold that has a part between an incident and
+// its deadline is tallied as exempt.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
-		from, why := h.From, index.NotExempt
+		from := h.From
+		why := index.NotExempt
 		for i, incident := range incidents {
 			to := h.To
 			if i+1 < len(incidents) {
 				to = min(to, incidents[i+1])
 			}
 			if h.ExpiredWhenGranted() || max(from, incident+1) > to {
+				// The hold is empty, or has no part between this incident and the next.
 				continue
 			}
 			due := x.Deadline(h.Client, incident, limit)

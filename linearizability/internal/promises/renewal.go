@@ -1,5 +1,9 @@
 package promises
 
+// This file checks the automatic renewal of leases. A lock must not renew a lease when asked not to
+// (the property renewal-off). Otherwise it must send renewals often enough (renewal-interval), and
+// they must succeed if the store can be reached (lease-renewed).
+
 import (
 	"time"
 
@@ -9,8 +13,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// renewalOff checks that the lock does not renew a lease acquired with renewal disabled. A
-// program that relies on such a lease to expire would wait forever.
+// renewalOff checks that the lock does not renew a lease that was acquired with automatic renewal
+// turned off. A program that relies on such a lease to expire would otherwise wait forever. The
+// holder may still renew the lease by calls of its own.
 func (x *checker) renewalOff(p *history.Params) verdict.Property {
 	if !p.Promises.RenewalOff {
 		return notApplicable("not promised: renewal cannot be disabled")
@@ -22,7 +27,8 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		}
 	}
 	if checked == 0 || checked == len(x.Grants) {
-		// If no grant has Renews set, the recorder may not support the field.
+		// If no grant has AutoRenew set, whatever recorded the history may never set that field,
+		// and every automatic renewal would look like a violation.
 		x.tally[index.ExemptNotMeasured] = checked
 		return notApplicable("needs leases both with and without automatic renewal")
 	}
@@ -34,19 +40,21 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		}
 		if g := x.ByGrant[e.Grant]; !g.AutoRenew {
 			x.violate(e.Lock, e.Time(), 0, []int{g.Acquire.Ended, i},
-				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s", g.Client, e.Lock, g.ID, index.Text(e.Time()))
+				"c%d acquired %s without renewal (grant %d), but the lock renewed it at %s",
+				g.Client, e.Lock, g.ID, index.Text(e.Time()))
 		}
 	}
 	return x.result(first, "%s without renewal, none renewed by the lock", humanize.Counted(checked, "lease"))
 }
 
-// renewalInterval checks that an automatically renewed lease has a renewal request at least every
-// RenewEvery while its holder considers it valid. A renewal in flight counts. Client pauses and
-// host stalls do not.
+// renewalInterval checks that, while a holder considers an automatically renewed lease valid, the
+// lock never goes for longer than RenewEvery without a renewal in flight. It does not matter
+// whether the renewals succeed. Time in which the client is paused or the host stalls does not
+// count.
 //
-//	ok   renew   renew
-//	|-----|-|-----|-|----------------- expire
-//	                 <-- too long --->
+//	hold      |==========================================| expires
+//	renewals       |--|     |--|
+//	                           |<------- too long ------>|
 func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 	if p.Promises.RenewEvery == 0 {
 		return notApplicable("not promised: a lease may be renewed at any interval")
@@ -57,7 +65,8 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 			continue
 		}
 		held = true
-		idle := h.From // since when no renewal has been in flight
+		// idle is the time since which no renewal has been in flight.
+		idle := h.From
 		for _, k := range h.Grant.CallsOf(history.OpRenew) {
 			x.checkGap(h, idle, k.Began, p.Promises.RenewEvery)
 			idle = max(h.From, k.To)
@@ -70,15 +79,21 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 	return x.result(worst, "no lease went without a renewal for more than %s", index.Text(p.Promises.RenewEvery))
 }
 
-// checkGap checks the time from one renewal of h until the next, which event next invokes, or until h ends.
+// checkGap checks one gap between renewals of the hold h against the limit every. The gap begins at
+// the time from. It ends with the event next, which is the invoke of the next renewal, or with the
+// end of the hold if that comes first. next is -1 if no renewal follows.
 func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every time.Duration) {
-	to, end, cause := x.TimeOrEnd(next), "next renewed at", next
+	to := x.TimeOrEnd(next)
+	end := "next renewed at" // how the message introduces the end of the gap
+	cause := next            // the event that ends the gap
 	over := next < 0 || h.To < to
 	if over {
-		to, end, cause = min(to, h.To), "held until", h.Ended
+		to = min(to, h.To)
+		end = "held until"
+		cause = h.Ended
 	}
 	if to <= from || over && to-from <= every {
-		return // the hold ended before a renewal was due
+		return // there is no gap, or the hold ended before a renewal was due
 	}
 	if due, missed := x.checkDeadline(h.Client, from, to, every, index.NotExempt); missed {
 		x.violate(h.Lock, due, to-due, []int{h.Grant.Acquire.Ended, cause},
@@ -87,13 +102,16 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 	}
 }
 
-// leaseRenewed checks that an automatically renewed lease neither expires nor is lost if the store
-// could have answered its holder in time during the lease's last TTL. That is decided by
-// Params.RoundTrips and Params.Outages, so a lock cannot excuse itself by sending no requests, or by
-// not waiting for the replies.
+// leaseRenewed checks that an automatically renewed lease neither expires nor is lost if its holder
+// could have reached the store during the last ttl of the hold.
 //
-//	  |<------------ TTL ------------>|
-//	==|=====[outage]==[outage]========| expire    wrong, unless the span is too long
+// Whether the holder could have is decided from the description of the network, Params.RoundTrips
+// and Params.Outages, and not from the holder's requests. So a lock cannot excuse itself by sending
+// no requests, or by not waiting for the replies. An outage is an interval in which a client's
+// requests may fail or be slow. Several outages count as one, from the first to the last:
+//
+//	  |<------------ ttl ------------>|
+//	==|=====[outage]==[outage]========| expires    wrong, unless the span is too long
 //	        |<---- span ---->|
 func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	switch {
@@ -108,8 +126,10 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			to := min(g.LastHold().To, x.End)
 			lost := g.LastHold().EndOp == history.OpExpire || g.LastHold().EndOp == history.OpLost
 			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
-				continue // it may never have needed a renewal
+				continue // the lock does not renew this lease, or may never have had to
 			}
+			// A hold that outlasted one ttl is a case even if it was not lost. The lock was
+			// contended if busy has an interval other than that of g itself.
 			from := to - (p.TTL + p.MaxDrift())
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
@@ -120,11 +140,14 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	return x.result(first, "no holder that could reach the store lost its lease")
 }
 
-// tripsToNotice is how long a client needs to tell a lost message from a slow one, in round trips. An
-// outage lasts that much longer for it.
+// tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. An
+// outage counts as that much longer, because the client does not retry until then.
 const tripsToNotice = 2
 
-// renewalExemption returns why the holder of g may have been unable to renew it during last.
+// renewalExemption returns why the holder of g may have been unable to renew its lease during last,
+// the final ttl of its hold. It returns NotExempt if the network was within what the lock promises
+// to cope with (see history.Resilience). contended says whether another acquire or grant of the
+// lock overlapped that period.
 func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, contended bool) index.Exemption {
 	switch {
 	case g.Client >= len(p.RoundTrips):
@@ -139,6 +162,8 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	if !contended && !cut {
 		limit = max(limit, p.Promises.MaxQuietRoundTrip)
 	}
+	// The round trip and the outage share one budget. For example, a round trip of half the limit
+	// leaves half of MaxOutage for an outage. used is the round trip's share of the budget.
 	used := float64(p.RoundTrips[g.Client]) / float64(limit)
 	switch {
 	case used > 1:
@@ -149,19 +174,23 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	return index.NotExempt
 }
 
-// outageSpan returns the time from the start of a client's first outage within a period to the end
-// of its last, and whether there was any.
+// outageSpan returns the time from the start of the client's first outage to the end of its last
+// outage, counting only what lies in the period within. cut reports whether the client had any
+// outage in that period. If not, span has no meaning.
 func outageSpan(outages []history.Interval, client int, within index.Span) (span time.Duration, cut bool) {
 	first, last := within.To, within.From
 	for _, o := range outages {
 		if affects(o, client, within.From, within.To) {
-			first, last, cut = min(first, o.From), max(last, o.To), true
+			first = min(first, o.From)
+			last = max(last, o.To)
+			cut = true
 		}
 	}
 	return min(last, within.To) - max(first, within.From), cut
 }
 
-// unrenewed records the loss of g at the end of last.
+// unrenewed records the violation that the holder of g lost its lease although it could have
+// renewed it. last is the final ttl of the hold.
 func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Span) {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.Client, last); cut {

@@ -11,12 +11,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// noSpuriousRefusal checks that a lock is not refused as held if no client can have held it
-// during the call. Concurrent acquires may have held it without knowing, as may those that never
-// returned.
+// noSpuriousRefusal checks that an acquire is not refused with the answer "held" if no client can
+// have held the lock during the call:
 //
 //	c0  |--acquire--|=======|-release-|
 //	c1                                   |-try: held-|   wrong
+//
+// A refusal is exempt if any other acquire was in progress or still in doubt, because that acquire
+// may have taken the lock without its caller's knowledge.
 func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 	switch {
 	case !p.Promises.GrantsFree:
@@ -29,7 +31,9 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 		busy := x.busyTimes(l, p)
 		for _, g := range l.Grants {
 			if busy.Overlapping(g.Acquire.From, g.Acquire.To) == 1 {
-				x.tally.Count(index.NotExempt) // it was free, and was granted
+				// The only busy interval is that of g itself. So a lock that was certainly free was
+				// granted, which is a case that the lock has passed.
+				x.tally.Count(index.NotExempt)
 			}
 		}
 		for _, t := range l.Attempts {
@@ -46,10 +50,12 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 	return x.result(first, "%s, none of a lock known to be free", humanize.Counted(refused, "refused acquire"))
 }
 
-// refusalExemption returns why a lock may not have been free when it refused an acquire.
+// refusalExemption returns why l may not have been free when it refused the acquire t, or NotExempt
+// if l was certainly free. w is the result of busyTimes for l.
 func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index.Call, p *history.Params) index.Exemption {
 	switch {
-	case w.Overlapping(t.From, t.To) > 1: // the refused acquire counts too
+	case w.Overlapping(t.From, t.To) > 1:
+		// One of the intervals is that of t itself, so another grant or acquire overlaps t.
 		return index.ExemptMayBeHeld
 	case x.DamagedDuring(l.Name, t.From, t.To):
 		return index.ExemptTampered
@@ -59,8 +65,10 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 	return index.NotExempt
 }
 
-// mayBeReserved reports whether another acquire may have been next in line between the event call and
-// the time ret. A lock that promises Reserves then refuses without naming a holder.
+// mayBeReserved reports whether l may have been reserved for a waiter during an acquire, which was
+// invoked with the event call and returned at the time ret. That is so if the lock declares
+// Reserves, and another acquire may have been in the queue of waiters then. Such a lock may refuse
+// an acquire, without naming a holder, although nobody holds the lock.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
@@ -71,11 +79,18 @@ func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *h
 	})
 }
 
-// busyTimes returns the intervals in which a lock may have been held or was requested.
+// busyTimes returns the intervals in which l was requested or may have been held. There is one
+// interval for each grant and for each acquire among the lock's attempts, and it begins with the
+// invoke of the acquire.
 func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet {
 	w := new(index.IntervalSet)
+	// gone(t) is the time by which whoever had the lock at the time t has certainly lost it,
+	// because a writer that asked after t has been granted the lock.
 	gone := x.WritersAfter(l, false)
 	for _, g := range l.Grants {
+		// A grant may last until a later writer is granted the lock, unless its release proves that
+		// it ended before. The release proves nothing if the client may have acquired the same
+		// lease again.
 		to := gone(g.Acquire.To)
 		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(&p.Promises) >= history.ReleaseProvesGone {
 			to = min(to, g.Release.ReturnedAt())
@@ -89,6 +104,8 @@ func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet
 		case !t.InDoubt():
 			w.Add(t.From, t.To)
 		default:
+			// An acquire in doubt may have taken the lock. It may keep the lock until a later
+			// writer is granted it, or until its client has undone its writes.
 			to := min(gone(t.AppliedBy()), x.withdrawnBy(t, p, disturbances))
 			w.Add(t.From, max(to, t.Finished))
 		}
@@ -96,14 +113,18 @@ func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet
 	return w
 }
 
+// wronglyRefused records the violation that the acquire t was refused although l was free.
 func (x *checker) wronglyRefused(l *index.Lock, t *index.Call) {
-	events, by, why := []int{t.Began, t.Ended}, "", "nobody had acquired it yet"
+	events := []int{t.Began, t.Ended}
+	by := ""
+	why := "nobody had acquired it yet"
 	if t.Holder() >= 0 {
 		by = fmt.Sprintf(" by c%d", t.Holder())
 	}
 	if n := l.GrantsBefore(t.From + 1); n > 0 {
 		last := l.Grants[n-1]
-		why = fmt.Sprintf("no client can have held it: c%d released it at %s (grant %d)", last.Client, index.Text(last.Release.ReturnedAt()), last.ID)
+		why = fmt.Sprintf("no client can have held it: c%d released it at %s (grant %d)",
+			last.Client, index.Text(last.Release.ReturnedAt()), last.ID)
 		events = append(events, last.Acquire.Ended, last.Release.Began)
 	}
 	x.violate(l.Name, t.To, t.To-t.From, events,

@@ -1,5 +1,8 @@
 package promises
 
+// This file checks when calls end. A call must not return too late (the property call-returns), and
+// a blocking acquire must not give up too early (acquire-persists).
+
 import (
 	"time"
 
@@ -9,12 +12,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// callReturns checks that calls return within CallLimit: a release, renewal or close after its
-// invoke, and an acquire after its caller gave up. Client pauses and host stalls do not count.
-// With TryRoundTrips, an undisturbed acquire that does not wait has a limit too.
+// callReturns checks that calls return within the promised time CallLimit. For a release, a renewal
+// or a close, that time counts from the invoke. For an acquire, it counts from when the caller
+// gives up, for example by canceling the call. Time in which the client is paused or the host
+// stalls does not count.
 //
-//	acquire |--------give-up - - - limit|          due by here
-//	release |- - - limit|                          due by here
+//	release  |<-- CallLimit -->|                    must have returned by here
+//	acquire  |-----waits-----|<-- CallLimit -->|    must have returned by here
+//	                      gives up
+//
+// If the lock promises TryRoundTrips, an undisturbed try has a limit too; see tryLimit.
 func (x *checker) callReturns(p *history.Params) verdict.Property {
 	if p.Promises.CallLimit == 0 {
 		return notApplicable("not promised: a call may take any time")
@@ -33,13 +40,17 @@ func (x *checker) callReturns(p *history.Params) verdict.Property {
 	if x.tally[index.NotExempt] == 0 {
 		return notApplicable("no call was due before the run ended")
 	}
-	return x.result(worst, "%s returned within %s", humanize.Counted(x.tally[index.NotExempt], "call"), index.Text(p.Promises.CallLimit))
+	return x.result(worst, "%s returned within %s",
+		humanize.Counted(x.tally[index.NotExempt], "call"), index.Text(p.Promises.CallLimit))
 }
 
-// limitOf returns how long a call may take, or 0 if it has no limit, and the time from which that runs.
+// limitOf returns the time limit of the call k, and the time from which the limit counts. limit is
+// 0 if k may take any time.
 func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []history.Interval) (from, limit time.Duration) {
 	switch {
-	case k.Op == history.OpRenew && !k.Returned() && x.ByGrant[k.Grant].Release.Began >= 0: // it need not return any more
+	case k.Op == history.OpRenew && !k.Returned() && x.ByGrant[k.Grant].Release.Began >= 0:
+		// A renewal without a result is no violation if its lease was released, because nobody
+		// needs the result any more.
 	case k.Op == history.OpRelease, k.Op == history.OpRenew, k.Op == history.OpClose:
 		return k.From, p.Promises.CallLimit
 	case k.Op != history.OpAcquire:
@@ -51,7 +62,9 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 	return 0, 0
 }
 
-// tryLimit returns how long an undisturbed acquire that does not wait may take, or 0 if there is no limit.
+// tryLimit returns how long an undisturbed try may take, or 0 if there is no limit. The limit is
+// one polling interval, plus TryRoundTrips round trips of every client, because each of the other
+// clients may get to the store first and make the try start again.
 func tryLimit(p *history.Params) time.Duration {
 	if p.Promises.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
 		return 0
@@ -63,10 +76,13 @@ func tryLimit(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
-// lateCall records a call whose limit ran from a given time, and that had not returned when it was due.
+// lateCall records the violation that the call k had not returned by its deadline, due. from and
+// limit are the results of limitOf.
 func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
-	until, events := k.Finished, []int{k.Began, k.Ended}
-	what, end := k.Op.String(), "returned at"
+	until := k.Finished
+	events := []int{k.Began, k.Ended}
+	what := k.Op.String()
+	end := "returned at"
 	if k.Lock != "" {
 		what += " of " + k.Lock
 	}
@@ -81,6 +97,7 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	} else if x.Events[k.Ended].Op == history.OpCrash {
 		end = "had not returned when its client crashed at"
 	}
+	// Cite the event with which the caller gave up, unless that is the close of the whole client.
 	if k.GiveUpEvent >= 0 && x.Events[k.GiveUpEvent].Lock == k.Lock {
 		events = append(events, k.GiveUpEvent)
 	}
@@ -88,8 +105,10 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 		k.Client, what, end, index.Text(until), index.Text(until-due), index.Text(limit))
 }
 
-// acquirePersists checks that a blocking acquire keeps retrying until it is granted or abandoned,
-// even if requests fail or responses are lost. It may fail on a non-retryable store error.
+// acquirePersists checks that a blocking acquire keeps trying until it is granted or its caller
+// gives up, even if requests fail or replies are lost. The acquire may fail only if the store
+// returned an error that is not worth retrying, such as "permission denied", or the record was
+// damaged.
 func (x *checker) acquirePersists(p *history.Params) verdict.Property {
 	if !p.Promises.KeepsTrying {
 		return notApplicable("not promised: a waiting acquire may fail")
@@ -105,11 +124,13 @@ func (x *checker) acquirePersists(p *history.Params) verdict.Property {
 			x.tally.Count(index.NotExempt)
 		case ret.Refused:
 			x.tally.Count(index.ExemptDisturbed)
-		case x.DamagedDuring(k.Lock, k.From, ret.Time()): // the lock may return an error for a foreign record
+		case x.DamagedDuring(k.Lock, k.From, ret.Time()):
+			// A lock may return an error for a record that none of its clients wrote.
 			x.tally.Count(index.ExemptTampered)
 		default:
 			x.tally.Count(index.NotExempt)
-			x.violate(k.Lock, ret.Time(), ret.Time()-k.From, []int{k.Began, k.Ended}, "c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
+			x.violate(k.Lock, ret.Time(), ret.Time()-k.From, []int{k.Began, k.Ended},
+				"c%d waited for %s from %s and did not give up, but its acquire ended at %s%s",
 				k.Client, k.Lock, index.Text(k.From), index.Text(ret.Time()), index.DetailSuffix(ret.Detail))
 		}
 	}

@@ -11,9 +11,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// tokenOrder checks that tokens increase in real time: a grant requested after another one
-// returned has a greater token, and only readers share a token. No writer's token lies between
-// the two tokens of a downgrade. Unlike rule 1, it also covers readers, semaphores and grants that were never valid.
+// tokenOrder checks the fencing tokens of each lock against three rules:
+//
+//   - A grant that was requested after another grant had returned does not have a smaller token.
+//   - Two grants have the same token only if both are readers, or if they may be one lease that a
+//     client acquired twice.
+//   - No writer has a token between the old and the new token of a downgrade, because the client
+//     that downgrades holds the lock throughout.
+//
+// The default invariant for mutual exclusion also compares tokens, in the order of the holds. This
+// check goes further: it covers readers, semaphores, and grants whose lease was over on arrival.
 func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
 		return notApplicable("not promised: grants carry no tokens")
@@ -23,7 +30,8 @@ func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 			x.checkTokens(l.Name, grants)
 		}
 	}
-	unknown, note := x.tally[index.ExemptNotMeasured], ""
+	unknown := x.tally[index.ExemptNotMeasured] // the number of grants without a token
+	note := ""
 	switch {
 	case unknown > 0 && unknown == len(x.Grants):
 		return verdict.Property{Verdict: verdict.Unknown, Detail: "no grant in the history has a token"}
@@ -33,8 +41,10 @@ func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 	return x.result(first, "tokens increased over %s%s", humanize.Counted(len(x.Grants)-unknown, "grant"), note)
 }
 
-// comparableTokens tallies the grants of a lock that have a token and groups them by epoch,
-// because deleting a record resets its tokens.
+// comparableTokens returns the grants of l in groups whose tokens can be compared, and tallies the
+// grants. There is one group for each epoch, because tampering may delete the record, after which
+// tokens start again. A grant is left out if it has no token, or if the record was tampered with
+// during its acquire, so that its epoch is unknown.
 func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 	epochs := make([][]*index.Grant, len(l.Tampered)+1)
 	for _, g := range l.Grants {
@@ -47,6 +57,7 @@ func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 			x.tally.Count(index.ExemptTampered)
 			continue
 		case len(before) == 0:
+			// The first grant of an epoch is no case, because there is no earlier token to compare.
 		case mayBeOneLease(before[len(before)-1], g):
 			x.tally.Count(index.ExemptOwnLease)
 		default:
@@ -57,33 +68,42 @@ func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 	return epochs
 }
 
-// checkTokens visits grants in the order of their tokens, and compares each with those before it.
+// checkTokens records the violations among grants, which are the grants of one epoch of the named
+// lock. It sorts the grants by token, and compares each grant with those that precede it in that
+// order.
 func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 	slices.SortStableFunc(grants, func(a, b *index.Grant) int { return cmp.Compare(a.Token, b.Token) })
-	var latest, writer *index.Grant // of those so far: the last to be requested, and the last writer
-	equal := 0                      // the first grant with the current token
+	var latest *index.Grant // of the grants with a smaller token than g, the last to be requested
+	var writer *index.Grant // of the writers that precede g, the one with the greatest token
+	equal := 0              // the index of the first grant that has the same token as g
 	for i, g := range grants {
 		for ; grants[equal].Token < g.Token; equal++ {
 			if latest == nil || grants[equal].Sent > latest.Sent {
 				latest = grants[equal]
 			}
 		}
+		// twin is the position in grants[equal:] of a grant that wrongly shares g's token, or -1.
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
+		// downgraded is the token that g's client had as a writer, or 0 if g is not a downgrade.
 		downgraded := g.Acquire.Result.OldToken
 		switch {
 		case latest != nil && g.Acquire.To < latest.Sent:
+			// latest was requested after g had returned, but has a smaller token.
 			x.violate(lock, latest.Acquire.To, 0, []int{g.Acquire.Ended, latest.Acquire.Began, latest.Acquire.Ended},
-				"c%d acquired %s with token %d at %s (grant %d); c%d requested it at %s and got token %d (grant %d), which is not greater",
-				g.Client, lock, g.Token, index.Text(g.Acquire.To), g.ID, latest.Client, index.Text(latest.Sent), latest.Token, latest.ID)
+				"c%d acquired %s with token %d at %s (grant %d); "+
+					"c%d requested it at %s and got token %d (grant %d), which is not greater",
+				g.Client, lock, g.Token, index.Text(g.Acquire.To), g.ID,
+				latest.Client, index.Text(latest.Sent), latest.Token, latest.ID)
 		case twin >= 0:
 			o := grants[equal+twin]
 			x.violate(lock, g.Acquire.To, 0, []int{o.Acquire.Ended, g.Acquire.Began, g.Acquire.Ended},
 				"c%d acquired %s at %s (grant %d) and c%d at %s (grant %d) with the same token %d",
 				o.Client, lock, index.Text(o.Acquire.To), o.ID, g.Client, index.Text(g.Acquire.To), g.ID, g.Token)
 		case downgraded != 0 && writer != nil && writer.Token > downgraded:
-			x.violate(lock, max(g.Acquire.To, writer.Acquire.To), 0, []int{g.Acquire.Began, writer.Acquire.Ended, g.Acquire.Ended},
+			x.violate(lock, max(g.Acquire.To, writer.Acquire.To), 0,
+				[]int{g.Acquire.Began, writer.Acquire.Ended, g.Acquire.Ended},
 				"c%d downgraded %s from token %d to %d at %s (grant %d), but c%d held it in between, with token %d (grant %d)",
 				g.Client, lock, downgraded, g.Token, index.Text(g.Acquire.To), g.ID, writer.Client, writer.Token, writer.ID)
 		}
@@ -93,7 +113,8 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 	}
 }
 
-// mayBeOneLease reports whether two grants may be a lease that its client acquired again.
+// mayBeOneLease reports whether the grants a and b may be one lease, which their client acquired
+// again while it still had it. Such grants may have the same token.
 func mayBeOneLease(a, b *index.Grant) bool {
 	again := a.Reacquired || b.Reacquired
 	return again && a.Client == b.Client && a.Token == b.Token

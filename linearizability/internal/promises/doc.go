@@ -1,0 +1,51 @@
+// Package promises checks a history against what its lock promises beyond the default invariants,
+// the rules of docs/reference/checker.md that apply to every lock. A lock declares its promises,
+// such as fairness or fencing tokens, in [history.Promises]. The promises enable properties, and
+// each property gets a result of its own; docs/reference/properties.md lists them.
+//
+// Start with [Check]. [Properties] names the method that checks each property. The methods read the
+// history as package index has arranged it: as locks, calls, grants and holds.
+//
+// # Cases and exemptions
+//
+// A case is one occasion on which a property could have failed, such as one wait for the lock. A
+// history does not show everything: a release that got no reply may or may not have freed the lock.
+// The checker then assumes whichever is better for the lock, and calls the case exempt. So a
+// reported violation is real, and weaker promises never cause more violations.
+//
+// Each check keeps a tally of the cases that it has judged (index.NotExempt) and of the exempt
+// cases, by reason. The tally is reported as the evidence for the result.
+// docs/reference/evidence.md defines the cases of each property, and the exemptions.
+//
+// A stall of the host extends the deadlines of all clients. Package linearizability first checks a
+// property as if there had been no stalls, and allows for them in a second pass if the first fails.
+//
+// # Terms
+//
+//   - A writer holds or requests a lock in exclusive mode, and a reader in shared mode. A downgrade
+//     turns a writer into a reader without freeing the lock in between.
+//   - A hold is an interval in which a client considers itself the holder. A grant has more than
+//     one hold only if its lease ended and then became valid again.
+//   - A wait is a blocking acquire, and a try is an acquire that does not wait. An inspect asks who
+//     holds a lock, without acquiring the lock.
+//   - A call is in doubt if its outcome is unknown: its requests may or may not take effect.
+//   - The attempts of a lock are the acquires that failed or are in doubt, and the inspects that
+//     named a holder. A revived attempt is no real call. It stands for a late request of an
+//     acquire, which may take the lock again after the acquire has returned (see
+//     [history.Cleanup]).
+//   - A client is disturbed while it is paused, or while a fault may keep it from the store. All
+//     faults have healed at the time Params.HealAt.
+//   - The record of a lock is its entry in the store. Tampering is a change of the record from
+//     outside, that is, not by a client. It leaves the record damaged until a writer that asked
+//     afterwards is granted the lock. An epoch is the time from one tampering to the next.
+//
+// # Conventions
+//
+// Times are true times since the start of the run, not readings of a client's clock. What did not
+// happen has the time index.Never, which is later than every event. An event is identified by its
+// index in the history, and -1 means no event. Names such as HandOff and NoticeSlack in comments
+// are fields of [history.Promises] or [history.Params].
+//
+// In the diagrams, time runs from left to right, c0 and c1 are clients, === is a hold, and --- is a
+// call in progress.
+package promises
