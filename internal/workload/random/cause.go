@@ -1,5 +1,9 @@
 package random
 
+// This file finds the cause of a violation of mutual exclusion in a simulated run, from the writes
+// that the simulated store applied. Of the two clients whose holds overlap, "the holder" had the
+// lock first, and "the next holder" was granted the lock while the holder still relied on it.
+
 import (
 	"slices"
 	"time"
@@ -11,7 +15,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Some causes, as Result.Cause has them.
+// These are values of executor.Result.Cause. The list is not complete, because describeOverwrite
+// composes further texts. It also composes CauseOverwritten and CauseLateRemoval, which are named
+// here so that other packages can compare a cause with them.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
@@ -24,40 +30,51 @@ const (
 	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
 
-// cause returns how a second client got the lock while the first still held it.
-// writes are the writes that the store applied. It returns "" for other violations, and if the writes
-// allow more than one explanation.
+// cause returns a clause that says how the next holder got the lock while the holder still had it.
+// writes are the writes that the store applied during the run r, in order. cause returns "" if r's
+// violation is not one of mutual exclusion, or if the writes do not single out one explanation.
 //
-//	holder   ── writes its record ── holds ───────────────────────
-//	anybody               └── the next write to the record: the cause
-//	next                              └── writes its record ── holds
+// It finds the write with which each of the two clients acquired the lock, and then looks at what
+// happened to the record from the first of these writes on:
+//
+//	holder       -- writes the record -- holds ------------------------------
+//	any client                   -- changes the record: the cause
+//	next holder                                  -- writes the record -- holds
 func cause(r *executor.Result, writes []sim.Write) string {
 	p := r.Violated()
-	// A store that breaks its contract changes records without a write.
+	// The writes explain nothing if the store broke its own guarantees, because such a store
+	// changes records without a write. Nor do they for a semaphore, where a second holder is
+	// normal.
 	traceable := len(writes) > 0 && !r.Params.StoreContractBroken && r.Params.Promises.Holders <= 1
 	if !traceable || p == nil || p.Name != verdict.MutualExclusion {
 		return ""
 	}
+	// Find the grants of the two clients among the events that the violation cites.
 	grants := slices.DeleteFunc(slices.Clone(p.Events), func(i int) bool { return r.History[i].Op != history.OpAcquire })
 	if len(grants) < 2 {
 		return ""
 	}
 	first, second := grants[0], grants[len(grants)-1]
 	if r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
-		return "" // a hold was resumed, or the writes of the two cannot be told apart
+		// The overlap began when an ended lease became valid again, and not with a grant. Or both
+		// grants belong to one client, so that their writes cannot be told apart.
+		return ""
 	}
 	if end := slices.IndexFunc(writes, func(w sim.Write) bool { return int64(w.At) > p.At }); end >= 0 {
 		writes = writes[:end]
 	}
+	// Find the write with which each client acquired the lock. wrote has their indexes in writes,
+	// with -1 for a client that wrote only to other keys, or only after its grant.
 	var wrote []int
 	for _, grant := range []int{first, second} {
-		e, invoked := &r.History[grant], invokeOf(r.History, grant)
+		e := &r.History[grant]
+		invoked := invokeOf(r.History, grant)
 		if !slices.ContainsFunc(writes, func(w sim.Write) bool { return w.Client == e.Client && int64(w.At) >= invoked }) {
 			return CauseNoWrite
 		}
 		wrote = append(wrote, lastWrite(writes, p.Lock, e.Client, invoked, e.At))
 	}
-	// The client that wrote first is the holder, even if its reply came second.
+	// The client that wrote first is the holder, even if its acquire returned second.
 	held, took := slices.Min(wrote), slices.Max(wrote)
 	if held < 0 {
 		return ""
@@ -65,28 +82,41 @@ func cause(r *executor.Result, writes []sim.Write) string {
 	return causeAfter(r, writes[held:], writes[took])
 }
 
-// causeAfter follows the record from writes[0], with which the holder acquired the lock, to took, with
-// which the next holder did.
+// causeAfter follows the lock's record through writes, and returns the cause or "". writes[0] is
+// the write with which the holder acquired the lock, and took is the write with which the next
+// holder did.
 //
-// Records are opaque: a conditional write may end a lease, or only add a waiter. So a write is
-// blamed only if no other client has changed the record since the holder wrote it.
+// The content of a record is not known here. A conditional write may have ended the holder's lease,
+// or may only have added a waiter to the record. So causeAfter blames a write only if no earlier
+// write by another client could be the cause instead.
 func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
-	holder, key := writes[0].Client, writes[0].Key
+	holder := writes[0].Client
+	key := writes[0].Key
 	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
+	// end is the earliest time at which the holder's lease may run out, given its writes so far.
 	end := writes[0].Sent + lease
-	var others []sim.Write // conditional writes of other clients
-	found := ""
+	// others are the changes of the record so far that may or may not have ended the lease: the
+	// conditional writes of other clients, and the store's expiries before end.
+	var others []sim.Write
+	found := "" // the cause so far; a later change of the record may put it in doubt again
 	for i, w := range writes {
 		switch {
 		case w.Client == holder && w.Kind != sim.Removal:
 			if w.Sent < writes[0].Sent && w.Kind == sim.Conditional {
-				return "" // it may be an earlier release
+				// This write was sent before the holder's acquire and arrived after it, so it may
+				// be the release of an earlier grant.
+				return ""
 			}
-			end = max(end, w.Sent+lease) // a heartbeat may have a separate key
+			// Any other write of the holder counts as a renewal, whatever its key, because a lock
+			// may write its heartbeats to a separate key.
+			end = max(end, w.Sent+lease)
 		case w.Key != key:
+			// The write does not concern this lock's record.
 		case w.Client == fault.Store && w.At >= end:
 			return CauseStoreExpired
 		case w.Client != fault.Store && w.Kind != sim.Conditional:
+			// A client removed the record, or wrote over it without a condition. That ends the
+			// lease, unless an earlier change has ended it already.
 			if len(others) > 0 {
 				return found
 			}
@@ -95,12 +125,21 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			}
 			return describeOverwrite(w, holder, took.Client)
 		case w != took:
-			others, found = append(others, w), ""
+			// This change may have ended the lease, so the cause is open again.
+			others = append(others, w)
+			found = ""
 		case w.At >= end:
+			// In this case and the following ones, w is took. Here it came after the lease had run
+			// out, so the holder is to blame for still relying on the lease.
 			return overstayed(r, holder, end)
-		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }): // it may have queued first
-			others, found = append(others, w), CauseEarlyGrant
+		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }):
+			// The lease was still running, and only the next holder has changed the record. Its
+			// earlier writes do not matter, because it may have joined the queue of waiters first.
+			others = append(others, w)
+			found = CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1]:
+			// A third client made the only other change, right before took. That change is the
+			// cause if it was a release, and the holder had been granted the lock by then.
 			if releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
 				found = CauseOldRelease
 			}
@@ -109,12 +148,15 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	return found
 }
 
-// overstayed returns the cause for a holder whose lease ran out at end.
+// overstayed returns the cause for a holder that still relied on its lease after the lease had run
+// out at the time end. The cause says so if a fault had suspended or paused the holder at that
+// time.
 func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	found := CauseOverstayed
 	for _, x := range r.Firings {
 		switch f := x.Fault; {
 		case f.Target != holder || x.At > end || x.Until < end:
+			// The fault hit another client, or was not active at the time end.
 		case f.Effect == fault.Suspend:
 			return CauseSuspended
 		case f.Effect == fault.Pause:
@@ -124,8 +166,9 @@ func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	return found
 }
 
-// grantedBy reports whether w's client was granted the lock between w and at. Before that, a release
-// may legitimately hand it the lock from a queue.
+// grantedBy reports whether the client that made the write w was granted the lock between w and the
+// time at. Until that grant, w may only have put the client in the queue of waiters, and another
+// client's release may be the legitimate hand-off to it.
 func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool {
 		isGrant := e.Op == history.OpAcquire && e.Phase == history.OK
@@ -135,16 +178,23 @@ func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	})
 }
 
-// releasing reports whether w was sent while its client was releasing the exclusive lock, and not
-// also acquiring it.
+// releasing reports whether the write w must be part of a release of the lock by a writer. That is
+// so if, when w was sent, its client had such a release in progress and no acquire of the same
+// lock. It returns false for a late write, one whose caller had given up or crashed before it was
+// applied.
 func releasing(h history.Events, w sim.Write) bool {
-	release, acquires := false, 0
+	// Replay the client's events up to the time at which w was sent.
+	release := false // whether a writer's release is in progress
+	acquires := 0    // the number of acquires in progress
 	for i := range h {
 		switch e := &h[i]; {
 		case e.At > int64(w.Sent) || e.Client != w.Client:
 		case e.Op == history.OpCrash:
-			release, acquires = false, 0
+			release = false
+			acquires = 0
 		case e.Lock != w.Key || e.At == int64(w.Sent) && e.Phase != history.Invoke:
+			// Skip other locks. Also skip a result at the very instant at which w was sent, so that
+			// its call still counts as in progress.
 		case e.Op == history.OpRelease:
 			release = e.Phase == history.Invoke && e.Mode == history.Exclusive
 		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
@@ -156,8 +206,8 @@ func releasing(h history.Events, w sim.Write) bool {
 	return release && acquires == 0 && !w.Late
 }
 
-// describeOverwrite describes a removal or an unconditional write that ended the holder's record before the
-// second client acquired the lock.
+// describeOverwrite returns the cause for w, a removal or an unconditional write that destroyed the
+// holder's record. holder and second are the clients that are the holder and the next holder.
 func describeOverwrite(w sim.Write, holder, second int) string {
 	who := "a third client"
 	switch w.Client {
@@ -175,7 +225,8 @@ func describeOverwrite(w sim.Write, holder, second int) string {
 	return who + " wrote over the record of the holder, without a condition"
 }
 
-// lastWrite returns the last write of a client to key from one time to another, or -1.
+// lastWrite returns the index in writes of the client's last write to key that was applied in
+// [from, to], or -1 if there is none. The times are in nanoseconds.
 func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
 	for i, w := range slices.Backward(writes) {
 		between := from <= int64(w.At) && int64(w.At) <= to
@@ -186,7 +237,7 @@ func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
 	return -1
 }
 
-// invokeOf returns the time at which the acquire that ended with event i was invoked.
+// invokeOf returns the time, in nanoseconds, of the invoke of the acquire that ended with event i.
 func invokeOf(h history.Events, i int) int64 {
 	for j := i; j >= 0; j-- {
 		if h[j].Process == h[i].Process && h[j].Op == history.OpAcquire && h[j].Phase == history.Invoke {

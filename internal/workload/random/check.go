@@ -1,5 +1,8 @@
 package random
 
+// This file gives a recorded run its verdict. Package linearizability checks the history, and the
+// functions here add what the history does not show.
+
 import (
 	"context"
 	"fmt"
@@ -15,18 +18,25 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// APIContract is the name of the property that a subject checks itself, through [subjects.Oracle].
-// Only such a subject has it, and it cannot be checked again from the history.
+// APIContract is the name of a property that a simulated subject checks itself: that its calls do
+// what its API documents. The subject reports those checks through [subjects.Oracle]. Other
+// subjects do not have the property. Unlike the other properties, it cannot be checked again from a
+// saved history.
 const APIContract = "api-contract"
 
-// check sets the verdict and the coverage of r. A promise that cannot be checked in this run is reported with the reason.
+// check sets the Verdict and the Coverage of r, a run of subject. A promised property that this run
+// could not check gets the result n/a, with the reason from r.Unchecked.
 func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Interrupted && r.Verdict.Verdict == verdict.OK {
-		r.Verdict.Verdict = verdict.Unknown // the rest was not run
+		r.Verdict.Verdict = verdict.Unknown // the part that was not run might have failed
 	}
-	if off, _ := r.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK && world.External(subject) && !reportsRenewals(r.History) {
+	// The history has the renewals of an external subject only if its adapter reports them. If it
+	// reports none, the property renewal-off would pass even for a lock that renews when told not
+	// to.
+	if off, _ := r.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK &&
+		world.External(subject) && !reportsRenewals(r.History) {
 		r.Unchecked[verdict.RenewalOff] = "the lock reports no renewals"
 	}
 	if subject.UsesOracle {
@@ -43,11 +53,13 @@ func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	}
 }
 
+// reportsRenewals reports whether h has any renewal.
 func reportsRenewals(h history.Events) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpRenew })
 }
 
-// override replaces the verdict of a property with one that the history alone does not show.
+// override replaces the result of the named property in r with the given status and detail, and
+// makes the overall verdict at least as bad as status. A violation is dated at the end of the run.
 func override(r *executor.Result, name string, status verdict.Status, detail string) {
 	for i := range r.Verdict.Properties {
 		if p := &r.Verdict.Properties[i]; p.Name == name {
@@ -60,10 +72,15 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 	r.Verdict.Verdict = verdict.Worst(r.Verdict.Verdict, status)
 }
 
-// innermostFrame names the first function on a stack that is not part of the standard library.
+// innermostFrame returns "in " and the name of the function in which the subject is probably stuck.
+// stack is a dump of goroutine stacks. It picks the first function whose package path has a slash,
+// which skips the frames of packages such as runtime, sync and time.
 func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)
+		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Lines with a
+		// space are skipped: goroutine headers and file positions, but also calls with several
+		// arguments.
 		name, _, call := strings.Cut(line, "(")
 		if call && strings.Contains(name, "/") && !strings.Contains(line, " ") {
 			return "in " + line[:strings.LastIndex(line, "(")]
@@ -72,21 +89,30 @@ func innermostFrame(stack string) string {
 	return "in an unknown function"
 }
 
-// addAPIContract adds that property to r. It also names the features of the run in each violation.
+// addAPIContract adds the property APIContract to r's verdict, from the checks that the subject has
+// reported in r.Oracle. It also appends the features of the run, which are the options that the
+// subject had turned on, to the detail of every violation.
 func addAPIContract(r *executor.Result) {
 	k := r.Oracle
 	p := verdict.Property{
-		Name: APIContract, Class: verdict.Notice, Verdict: verdict.OK,
-		Detail: humanize.Counted(k.Checked, "call") + " did what the API documents", Evidence: verdict.Evidence{Checked: k.Checked},
+		Name:     APIContract,
+		Class:    verdict.Notice,
+		Verdict:  verdict.OK,
+		Detail:   humanize.Counted(k.Checked, "call") + " did what the API documents",
+		Evidence: verdict.Evidence{Checked: k.Checked},
 	}
 	switch {
 	case k.Failed > 0:
-		p.Verdict, p.At, p.Count = verdict.Violation, int64(k.At), k.Failed
+		p.Verdict = verdict.Violation
+		p.At = int64(k.At)
+		p.Count = k.Failed
 		p.Detail = fmt.Sprintf("at %s, %s %s", humanize.Time(int64(k.At)), world.OwnerName(k.Client), k.Detail)
 		p.Events = lastEventOf(r.History, k.Client, int64(k.At))
-		r.Verdict.Verdict, r.Verdict.Vacuous = verdict.Violation, ""
+		r.Verdict.Verdict = verdict.Violation
+		r.Verdict.Vacuous = ""
 	case k.Checked == 0:
-		p.Verdict, p.Detail = verdict.NotApplicable, "nothing happened that could have violated it"
+		p.Verdict = verdict.NotApplicable
+		p.Detail = "nothing happened that could have violated it"
 	}
 	r.Verdict.Properties = append(r.Verdict.Properties, p)
 	for i := range r.Verdict.Properties {
@@ -96,7 +122,9 @@ func addAPIContract(r *executor.Result) {
 	}
 }
 
-// lastEventOf returns the index of a client's last event up to the given time, if there is one.
+// lastEventOf returns a slice with the index of the client's last event up to the time at, in
+// nanoseconds, or nil if there is no such event. Faults and changes of the record from outside are
+// skipped, because they are not something that the client did.
 func lastEventOf(h history.Events, client int, at int64) []int {
 	for i := len(h) - 1; i >= 0; i-- {
 		ofClient := h[i].Op != history.OpTamper && h[i].Op != history.OpFault

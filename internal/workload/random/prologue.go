@@ -1,5 +1,16 @@
 package random
 
+// This file plays the prologue, a fixed script on lock 0 with which a live run begins. A live run
+// is too short to leave the basic cases to chance, so the prologue brings them about:
+//
+//   1. c0 acquires and releases the lock, and c1 takes the free lock.
+//   2. c0 waits for the lock, and c1 hands it off.
+//   3. c0 holds the lock for several ttls while c1 waits. This is the long hold.
+//   4. A fault of the scenario's plan cuts c0 off from the store, so that c1 can take over.
+//   5. c0 releases its ended lease while another client holds the lock.
+//
+// scenario.Prologue has the times of the last three steps.
+
 import (
 	"context"
 	"errors"
@@ -12,7 +23,9 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// warmUp lets c0 and c1 take a turn. Whether they use their proxies matters only for some faults, and is checked later.
+// warmUp lets c0 and c1 each acquire and release a lock of their own, so that both are started and
+// connected. It ignores the error that a client bypassed its proxy, because that matters only if
+// the plan has faults that need a proxy. player.explain checks for that after the run.
 func warmUp(d *executor.Driver) error {
 	if err := d.WarmUp(0, 0, 1); !errors.Is(err, executor.ErrBypassed) {
 		return err
@@ -23,15 +36,26 @@ func warmUp(d *executor.Driver) error {
 // acquireTimeout returns how long the prologue waits for a lock that is free, or soon will be.
 func (g *generator) acquireTimeout() time.Duration { return limits.StartupTime + 2*g.scenario.TTL.D() }
 
-// playPrologue plays scenario.Prologue until the long hold begins, and leaves the rest of it to c0 and c1, which then
-// go on with the workload. It reports whether c0 got the lock for that hold, and whether it did without its proxy.
+// playPrologue plays the prologue until the long hold begins. It then leaves c0 and c1 to play the
+// rest on their own goroutines, after which both go on with the random workload.
+//
+// holds reports whether c0 was granted the lock for the long hold. If not, both clients start the
+// random workload at once. bypassed reports whether c0 got that grant without sending anything
+// through its proxy.
 func (g *generator) playPrologue() (holds, bypassed bool) {
-	name, limit, ttl := g.locks[0], g.acquireTimeout(), g.scenario.TTL.D()
+	name := g.locks[0]
+	limit := g.acquireTimeout()
+	ttl := g.scenario.TTL.D()
+
+	// c0 acquires and releases the lock, and c1 takes it. Errors are ignored here and below,
+	// because every outcome is in the history, where the checker judges it.
 	first := g.Acquire(0, name)
 	first.Wait(limit)
 	before := g.World().Facts().BytesSent
-	_ = first.Release(limit) // like every outcome, this one is for the checkers
+	_ = first.Release(limit)
 	second := g.takeReleasedLock()
+
+	// c0 asks again, and has time to begin waiting before c1 hands the lock off.
 	long := g.Acquire(0, name)
 	g.Sleep(ttl / 4)
 	_ = second.Release(limit)
@@ -47,10 +71,16 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 	return true, bypassed
 }
 
-// takeReleasedLock lets c1 take the lock that c0 has released: by a try, if the lock promises that to succeed. Any
-// concurrent call would excuse a refusal, even one with the same timestamp, so there are gaps around it.
+// takeReleasedLock lets c1 acquire lock 0, which c0 has just released, and returns c1's
+// acquisition.
+//
+// If the lock promises never to refuse a free lock (GrantsFree), c1 tests that promise with a try,
+// an acquire that does not wait. If the try fails, or the lock makes no such promise, c1 uses a
+// blocking acquire.
 func (g *generator) takeReleasedLock() *executor.Acquisition {
 	if g.promises.GrantsFree {
+		// The sleeps keep other calls away from the try. The checker excuses a refusal if any other
+		// call overlaps the try, even if they only share a timestamp.
 		g.Sleep(time.Millisecond)
 		try := g.Start(1, g.locks[0], subjects.Options{Try: true})
 		g.Until(g.acquireTimeout(), func() bool { return try.Status().Phase != executor.Waiting })
@@ -64,7 +94,9 @@ func (g *generator) takeReleasedLock() *executor.Acquisition {
 	return a
 }
 
-// workAfter lets a client play its part, and then the workload. After a restart, it does not repeat the part.
+// workAfter starts a worker on the client that first runs part, the client's part in the prologue,
+// and then the random workload. If the client crashes and restarts, it goes straight to the
+// workload.
 func (g *generator) workAfter(client int, part func(*worker)) {
 	var begun atomic.Bool
 	g.Always(client, func(ctx context.Context, c *call.Client) {
@@ -75,7 +107,9 @@ func (g *generator) workAfter(client int, part func(*worker)) {
 	})
 }
 
-// holdLong is the part of c0.
+// holdLong is c0's part in the prologue. c0 holds g, its grant of lock 0, until the long hold is
+// over or a fault ends the lease. A lease that has ended is released late, if the prologue has time
+// for that.
 func (w *worker) holdLong(g *call.Grant) {
 	p := w.scenario.Prologue
 	until := max(w.Now()+p.HoldFor.D(), p.HoldEnd())
@@ -87,17 +121,25 @@ func (w *worker) holdLong(g *call.Grant) {
 	}
 	w.release(g)
 	if kept && w.promises.RenewalOff && w.workload.Abandon > 0 {
-		w.letExpire() // since no fault has made a lease expire
+		// No fault has ended the lease, so bring about an expiry in another way.
+		w.letExpire()
 	}
 }
 
-// releaseLate releases a lease that has ended, between two true times and if possible just after another
-// client was granted the lock. It then tries the lock, which must still be held. The delay also gives a
-// loss notice the time to become overdue.
+// releaseLate releases g, a lease of lock 0 that has already ended, to test that a late release
+// does not free the lock of the next holder. It releases just after another client was granted the
+// lock, or at the true time to if none was. from is the true time at which the fault that cut c0
+// off ends.
+//
+// Afterwards c0 tries to acquire the lock. If the release has wrongly freed the lock, the try
+// succeeds, and the history shows two holders. The wait before the release also tests the loss
+// signal: a signal that never comes is overdue by then.
 func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
-	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil { // to reconnect
+	// Wait for the end of the fault, and then give the client time to reconnect.
+	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil {
 		return
 	}
+	// Wait for a new holder, which clears overdue in worker.use.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return
@@ -110,7 +152,9 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	}
 }
 
-// letExpire acquires the first lock without renewal, and abandons it once it has expired.
+// letExpire acquires lock 0 without automatic renewal, holds it until the lease expires, and
+// abandons it, so that another client has to take it over. A lease that does not expire is
+// released.
 func (w *worker) letExpire() {
 	g := w.insist(subjects.Options{NoRenewal: true, WaitLimit: w.acquireTimeout()})
 	if g == nil {
@@ -124,7 +168,9 @@ func (w *worker) letExpire() {
 	}
 }
 
-// contend is the part of c1. If the run has readers, c1 is one, and also holds for several leases.
+// contend is c1's part in the prologue. c1 waits for lock 0 during the long hold of c0, and then
+// holds the lock for a short while. If the run has readers, c1 acquires the lock as a reader and
+// holds it for longer than one ttl, so that a reader's lease has to be renewed too.
 func (w *worker) contend() {
 	hold := w.ttl / 2
 	if w.scenario.Readers {
@@ -136,7 +182,9 @@ func (w *worker) contend() {
 	}
 }
 
-// insist acquires the first lock. It retries after errors until o.WaitLimit has passed.
+// insist acquires lock 0 with the options o. After a failed acquire it sleeps for one polling
+// interval and asks again, until o.WaitLimit has passed in total. It returns nil if the lock was
+// not granted.
 func (w *worker) insist(o subjects.Options) *call.Grant {
 	for deadline := w.rt.Now() + o.WaitLimit; ; {
 		g := w.acquire(0, o)

@@ -1,8 +1,3 @@
-// Package random generates random runs. Clients contend for locks, hold them, access the protected resource, and release
-// the locks or let them expire, under the faults of the scenario's plan. A phase without faults follows, in which
-// liveness is checked. All choices are drawn from the scenario's seed.
-//
-// Start with [Run]. Package search builds sweeps and shrinking on this package.
 package random
 
 import (
@@ -25,10 +20,12 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Run runs a scenario with subject, checks its history, and explains any violation. backends must
-// contain the scenario's backend, unless that is scenario.BackendSim. If ctx ends first, Run returns a
-// result with Interrupted set, and no error. If the adapter or the settings do not fit the lock, the
-// error wraps executor.ErrSetup.
+// Run runs the scenario s with subject, checks the history, and explains any violation (see
+// [Explain]). backends must contain the scenario's backend, unless that is scenario.BackendSim.
+//
+// If ctx ends during the run, Run returns a result with Interrupted set, and no error. If the
+// adapter or the settings do not fit the lock, the error wraps executor.ErrSetup (see
+// [CheckSetup]).
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*executor.Result, error) {
 	watch := stopwatch.Start()
 	r, err := Runner{Backends: backends}.Run(ctx, subject, s)
@@ -37,7 +34,10 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		s = r.Scenario // now with its variant; a live result's has delayed faults instead
+		// Seeded below needs the scenario with the variant that the run has drawn for it. The
+		// scenario of a live result would not do, because its faults may have been delayed, and so
+		// differ from what the seed gives.
+		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
 		return nil, err
@@ -46,8 +46,12 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	return Explain(ctx, subject, r), nil
 }
 
-// Explain simulates r's scenario again and returns the result with Requests. It returns r itself if
-// that is not possible, or if r has no violation.
+// Explain returns a result like r whose Requests are the requests that led to the violation. A
+// simulated run does not log requests by default, because that is slow, so Explain simulates r's
+// scenario again with logging.
+//
+// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly: it was
+// live, got stuck or was interrupted, or the second run has another trace hash.
 func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) *executor.Result {
 	repeatable := scenario.Simulated(r.Scenario.Backend) && r.Stuck == "" && !r.Interrupted
 	if !repeatable || r.Violated() == nil {
@@ -61,16 +65,23 @@ func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) 
 	return again
 }
 
-// A Runner runs scenarios, and neither looks for set-up errors nor explains violations. The zero value can simulate.
+// A Runner runs scenarios and checks their histories. Unlike the function [Run], it makes no
+// further runs to look for set-up errors or to explain a violation, so it suits callers that run
+// many scenarios. The zero value can run scenarios whose backend is scenario.BackendSim.
 type Runner struct {
-	// Backends and StuckAfter are as in executor.Lab.
-	Backends   []backend.Kind
+	// Backends must contain the backend of each scenario, unless that is scenario.BackendSim.
+	Backends []backend.Kind
+	// StuckAfter is how long, in real time, a simulated subject may run without yielding to the
+	// simulator before it counts as stuck. Zero selects the default of sim.Config.
 	StuckAfter time.Duration
-	// LogRequests gives a simulated violation its Requests, which takes time. A live one always has them.
+	// LogRequests makes a simulated run log its requests, so that a result with a violation has
+	// Requests. Logging slows the simulation. A live run has its requests in any case.
 	LogRequests bool
 }
 
-// Run runs a scenario in the world of its backend, and checks its history.
+// Run runs the scenario s with subject, in the simulator or live as its backend requires, and
+// checks the history. A subject that gets stuck in the simulator yields a result with a violation,
+// not an error.
 func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
 	if s.Probe != nil {
 		return nil, errors.New("the scenario is a probe, which package probe runs")
@@ -79,9 +90,15 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		return nil, err
 	}
 	began := time.Now()
+	// Complete the scenario. Its variant is the details of the simulated store and clients, which
+	// are drawn from the seed. Its features are the options of the subject that this run turns on.
 	s = s.WithVariant(subject)
-	featured, _ := s.WithFeatures(subject) // it was validated
-	p := &player{generator: generator{scenario: s, promises: s.Promises(featured), external: world.External(featured)}}
+	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
+	p := &player{generator: generator{
+		scenario: s,
+		promises: s.Promises(featured),
+		external: world.External(featured),
+	}}
 	for i := range s.Locks {
 		p.locks = append(p.locks, "lock-"+strconv.Itoa(i))
 	}
@@ -91,13 +108,18 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	}
 	lab := executor.Lab{Backends: rn.Backends, StuckAfter: rn.StuckAfter}
 	switch err := errors.Join(lab.Run(ctx, script), lab.Close()); {
-	case errors.Is(err, sim.ErrStuck) && p.Driver != nil: // a violation, which must not end a sweep
+	case errors.Is(err, sim.ErrStuck) && p.Driver != nil:
+		// The subject got stuck after play had begun, so play has recorded no result. This is a bug
+		// in the lock. It is reported as a violation, because an error would end a whole sweep.
 		p.result = p.Record(0, p.locks, true)
 		p.result.Stuck = err.Error()
 	case err != nil && (ctx.Err() == nil || p.result == nil):
+		// The run failed, or was interrupted before there was anything to check.
 		return nil, err
 	case err != nil:
-		p.result.Interrupted, p.result.TraceHash = true, 0 // it would cover only a part
+		// ctx has ended. Check the part that was run, with a context that is not canceled.
+		p.result.Interrupted = true
+		p.result.TraceHash = 0 // the hash of a part of a run cannot be compared with any other
 		ctx = context.WithoutCancel(ctx)
 	}
 	r := p.result
@@ -107,24 +129,39 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	return r, nil
 }
 
-// A player leads a random run through its phases.
+// A player leads one random run through its phases, and keeps what the run has shown.
 type player struct {
 	generator
+	// result is the recorded run, or nil until the run has ended.
 	result *executor.Result
-	facts  world.Facts
-	// missed is set if the prologue had no long hold, and bypassed if that was granted without a proxy.
-	missed, bypassed bool
+	// facts are what the simulator or the live world saw beyond the history, such as the store's
+	// writes.
+	facts world.Facts
+	// missed means that the run has a prologue, but c0 was not granted the lock for its long hold.
+	missed bool
+	// bypassed means that c0 was granted the lock for that hold without sending anything through
+	// its proxy.
+	bypassed bool
 }
 
+// play is the script that the executor runs. It plays the prologue, if the scenario has one, starts
+// the random workload, injects the faults, waits out the phase without faults, and records the
+// result.
 func (p *player) play(d *executor.Driver) error {
 	p.Driver = d
-	s, started, delay := p.scenario, 0, d.Now()
+	s := p.scenario
+	started := 0     // the number of clients that the prologue has started
+	delay := d.Now() // how much later than planned the faults are injected
 	if s.Prologue != nil {
 		if err := warmUp(d); err != nil && d.Err() == nil {
 			return err
 		}
 		holds, bypassed := p.playPrologue()
-		p.missed, p.bypassed, started = !holds, bypassed, 2
+		p.missed = !holds
+		p.bypassed = bypassed
+		started = 2
+		// If the long hold begins late, for example because the clients were slow to start, all
+		// faults are delayed by as much. The result gets a scenario with the times that applied.
 		delay = max(0, d.Now().Round(time.Millisecond)-s.Prologue.HoldAt.D())
 		s = s.DelayPrologue(delay)
 	}
@@ -132,17 +169,26 @@ func (p *player) play(d *executor.Driver) error {
 		d.Always(client, p.work)
 	}
 	healed := d.PlayPlan(delay)
+	// Let the clients go on for the length of the phase without faults. The condition is never
+	// true, so Await is a sleep that does not count the time in which the host stalls.
 	d.Await(healed+s.Length()-s.HealAt()-d.Now(), func() bool { return false })
-	p.result, p.facts = d.Record(0, p.locks, false), d.World().Facts()
+	p.result = d.Record(0, p.locks, false)
+	p.facts = d.World().Facts()
 	p.result.Scenario = s
 	return nil
 }
 
-// explain adds to a checked result what its history does not show.
+// explain adds to the checked result r what the history alone does not show: that the prologue
+// missed its long hold, that the lock bypassed its proxies, and the cause of a violation with the
+// requests that led to it.
 func (p *player) explain(r *executor.Result) {
 	if p.missed && r.Verdict.Verdict == verdict.OK {
-		override(r, verdict.Progress, verdict.Unknown, "c0 was not granted the lock before the faults began, so no long hold was tested")
+		override(r, verdict.Progress, verdict.Unknown,
+			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
+	// Bypassing the proxies matters only if the plan has a fault that a proxy injects. A lock has
+	// bypassed them if c0 was granted its long hold without sending anything through its proxy, or
+	// if there were grants although no client ever used its proxy.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
 		group := fault.Describe(f.Effect).Group
 		return f.AtRequest() || group == fault.Network || group == fault.StoreSide
@@ -150,25 +196,33 @@ func (p *player) explain(r *executor.Result) {
 	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
 		r.Bypassed = r.Coverage.Grants > 0 && (p.bypassed || slices.Max(sent) == 0)
 	}
-	r.Cause, r.Requests = cause(r, p.facts.Writes), requestsLeadingTo(r, p.World().Mask)
+	r.Cause = cause(r, p.facts.Writes)
+	r.Requests = requestsLeadingTo(r, p.World().Mask)
 }
 
-// maxLeadingRequests limits Result.Requests of a run. A library that polls without a pause sends far
-// more than a story could use.
+// maxLeadingRequests is the most requests that the result of a random run keeps. A library that
+// polls without a pause sends far more requests than the report of a violation can use.
 const maxLeadingRequests = 5000
 
-// requestsLeadingTo returns the last requests before r's violation, without credentials.
+// requestsLeadingTo returns the last requests that were sent up to the time of r's violation, or
+// nil if r has no violation. It leaves out requests that only maintain a connection, and applies
+// redact to the others, to remove credentials from their text and replies. It modifies r.Requests
+// in place.
 func requestsLeadingTo(r *executor.Result, redact func(string) string) []wire.Request {
 	p := r.Violated()
 	if p == nil {
 		return nil
 	}
 	all := slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return q.Background || int64(q.Sent) > p.At })
-	// A request that was delayed counts as recent, however long ago it was sent.
-	slices.SortStableFunc(all, func(a, b wire.Request) int { return cmp.Compare(max(a.Sent, a.Delivered), max(b.Sent, b.Delivered)) })
+	// Sort by the time of arrival, so that a delayed request counts as recent however long ago it
+	// was sent. A request that never arrived is sorted by when it was sent.
+	slices.SortStableFunc(all, func(a, b wire.Request) int {
+		return cmp.Compare(max(a.Sent, a.Delivered), max(b.Sent, b.Delivered))
+	})
 	last := slices.Clone(all[max(0, len(all)-maxLeadingRequests):])
 	for i := range last {
-		last[i].Text, last[i].Reply = redact(last[i].Text), redact(last[i].Reply)
+		last[i].Text = redact(last[i].Text)
+		last[i].Reply = redact(last[i].Reply)
 	}
 	return last
 }

@@ -1,5 +1,10 @@
 package random
 
+// This file tells a wrong set-up from a bug in the lock. For example, if an adapter does not pass
+// the ttl to its library, takeovers are slow and the lock seems stuck, although the library is
+// correct. A suspicion of this kind is tested with a control run: a short run with two clients and
+// one lock, whose only fault is a crash of the holder.
+
 import (
 	"context"
 	"errors"
@@ -19,22 +24,30 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxFixedLease is how long a control run waits for a takeover. Libraries with their own lease setting
-// default to a minute or less.
+// maxFixedLease is how long a control run waits for a takeover. It covers a library that ignores
+// the ttl and uses its own default lease, because such defaults are a minute or less.
 const maxFixedLease = 70 * time.Second
 
-// CheckSetup returns an error that wraps executor.ErrSetup if r's verdict is caused by the set-up. A symptom
-// alone could be a bug in the lock, so it confirms the cause with control runs. properties are the
-// results of r or of its sweep; they ensure that a set-up error never hides two concurrent holders.
-func CheckSetup(ctx context.Context, subject subjects.Subject, r *executor.Result, properties []verdict.Property, backends []backend.Kind) error {
+// CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
+// the adapter or the settings, and not by the lock. Otherwise it returns nil. Where a symptom could
+// also be a bug in the lock, CheckSetup makes control runs on backends to find out which it is.
+//
+// properties are the results of r or, if r is one run of a sweep over many seeds, of the whole
+// sweep. If they include a violation of safety, CheckSetup returns nil, so that a set-up error
+// never hides two concurrent holders. The one exception is a violation of lock-linearizability
+// alone, by a lock that promises a longer lease than the ttl.
+func CheckSetup(
+	ctx context.Context, subject subjects.Subject, r *executor.Result,
+	properties []verdict.Property, backends []backend.Kind,
+) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" {
 		return nil
 	}
 	if _, err := registry.Find(s.Subject); err == nil && !s.ImpliesProcesses() {
-		return nil // a built-in subject has no adapter
+		return nil // a built-in subject that runs in this process has no adapter to get wrong
 	}
-	var unsafe []string
+	var unsafe []string // the names of the violated safety properties
 	for _, p := range properties {
 		if p.Class == verdict.Safety && p.Verdict == verdict.Violation && !p.Informational {
 			unsafe = append(unsafe, p.Name)
@@ -47,7 +60,8 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *executor.Resul
 	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
 	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{verdict.LockLinearizability}):
-		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; derive the promise from the settings, or raise the ttl",
+		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; "+
+			"derive the promise from the settings, or raise the ttl",
 			executor.ErrSetup, lease, s.TTL)
 	case len(unsafe) > 0:
 		return nil
@@ -55,25 +69,31 @@ func CheckSetup(ctx context.Context, subject subjects.Subject, r *executor.Resul
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that the harness gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
+		// Nothing worked. The warm-up of a control run fails with a set-up error if the lock cannot
+		// be acquired and released even without faults.
 		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
 			return err
 		}
 	}
+	// A lock that seems stuck may only have a longer lease than the ttl.
 	if r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInPrologue(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}
 	}
+	// A lock that seems never to renew may only have an adapter that does not report renewals.
 	if status(verdict.RenewalInterval) == verdict.Violation && !reportsRenewals(r.History) {
 		return c.unreportedRenewals(ctx)
 	}
 	return nil
 }
 
-// noTakeoverInPrologue reports whether no client took over from the holder that the prologue cut off.
+// noTakeoverInPrologue reports whether a fault cut c0 off during its long hold in the prologue (see
+// prologue.go), and yet no other client was granted the lock before the planned end of that hold.
 func noTakeoverInPrologue(r *executor.Result) bool {
 	s := r.Scenario
 	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Prologue.End() {
+		// The run has no prologue, or no fault during the prologue.
 		return false
 	}
 	return !slices.ContainsFunc(r.History, func(e history.Event) bool {
@@ -83,7 +103,8 @@ func noTakeoverInPrologue(r *executor.Result) bool {
 	})
 }
 
-// noReleaseSucceeds reports whether h has releases that returned, and all have failed.
+// noReleaseSucceeds reports whether at least one release in h returned, and none succeeded. It
+// ignores the releases that only record the effect of closing a client.
 func noReleaseSucceeds(h history.Events) (failed bool) {
 	for _, e := range h {
 		if e.Op != history.OpRelease || e.Phase == history.Invoke || e.Detail == call.ByClose {
@@ -97,32 +118,43 @@ func noReleaseSucceeds(h history.Events) (failed bool) {
 	return failed
 }
 
-// controlRunner makes control runs for a scenario.
+// A controlRunner makes control runs with the subject, the backend and the settings of the run that
+// is under suspicion.
 type controlRunner struct {
 	subject  subjects.Subject
 	scenario scenario.Scenario
 	stores   []backend.Kind
 }
 
-// fixedLease returns an error if a takeover takes longer than the liveness bound whatever the ttl is. If it
-// grows with the ttl or never happens, the lock is to blame.
+// fixedLease returns a set-up error if the length of the subject's lease does not follow the ttl.
+// bound is the longest time for a takeover that the property progress allows.
+//
+// It measures a takeover with the scenario's ttl. If that takes longer than bound, it measures
+// again with twice the ttl. A takeover that is about as slow as before shows that the library
+// ignores the ttl. If the time grows with the ttl, or no takeover happens at all, the lock is to
+// blame, and fixedLease returns nil.
 func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
 	first, err := c.run(ctx, ttl, 0, maxFixedLease)
 	if err != nil || first.takeover <= bound {
 		return err
 	}
-	// With twice the ttl, wait until halfway between the same time and twice the time.
+	// If the lease ignores the ttl, the second takeover needs as long as the first, and otherwise
+	// twice as long. Stop waiting halfway between the two, so that only a lease that ignores the
+	// ttl is taken over. Without a takeover, second.takeover is 0.
 	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
 	if err != nil || second.takeover <= bound {
 		return err
 	}
-	return fmt.Errorf("%w: the lease does not follow the ttl: a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
+	return fmt.Errorf("%w: the lease does not follow the ttl: "+
+		"a crashed holder is replaced after %s with a ttl of %s, and after %s with %s; "+
 		"pass the ttl to the library, or set it to the library's lease",
 		executor.ErrSetup, first.takeover.Round(time.Millisecond), ttl, second.takeover.Round(time.Millisecond), 2*ttl)
 }
 
-// unreportedRenewals returns an error if a lease outlasts several ttl without a reported renewal.
+// unreportedRenewals returns a set-up error if a holder keeps its lease for several ttls in a
+// control run, and yet no renewal is reported. The lock must then be renewing the lease, and its
+// adapter fails to report the renewals.
 func (c controlRunner) unreportedRenewals(ctx context.Context) error {
 	ttl := c.scenario.TTL
 	hold := 3 * ttl
@@ -134,18 +166,33 @@ func (c controlRunner) unreportedRenewals(ctx context.Context) error {
 		`report renewals (Env.Observe, or "renewing" and "renewed"), or drop the promise`, executor.ErrSetup, ttl, hold)
 }
 
-// control is what a control run has found.
+// A control is the result of a control run.
 type control struct {
-	held     bool          // until it crashed, c0 considered its lease valid, and c1 was not granted the lock
-	renewed  bool          // a renewal was reported
-	takeover time.Duration // from the crash to the grant of c1; 0 if there was none
+	// held means that, until c0 crashed, c0 considered its lease valid and c1 was not granted the
+	// lock.
+	held bool
+	// renewed means that the subject reported at least one renewal.
+	renewed bool
+	// takeover is the time from the crash of c0 to the grant of c1, or 0 if c1 did not take over.
+	takeover time.Duration
 }
 
-// run makes a run without faults, in which c0 holds the lock for hold and crashes, and c1 then waits for at most wait.
-// It returns only errors that wrap executor.ErrSetup: a run that fails otherwise finds nothing, and the verdict stands.
+// run makes a control run with the given ttl. c0 holds a lock for the duration hold while c1 waits
+// for it. Then c0 crashes, and c1 goes on waiting for at most the duration wait.
+//
+// run returns only errors that wrap executor.ErrSetup. If the control run fails in another way, run
+// returns the zero control and no error, so that the verdict of the original run stands.
 func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wait time.Duration) (found control, err error) {
 	s := c.scenario
-	s.Clients, s.Locks, s.TTL, s.Leases, s.Kinds, s.Plan, s.Prologue, s.World = 2, 1, ttl, nil, nil, nil, nil, nil
+	s.Clients = 2
+	s.Locks = 1
+	s.TTL = ttl
+	// Drop the faults, the prologue, and whatever sets one client apart from another.
+	s.Leases = nil
+	s.Kinds = nil
+	s.Plan = nil
+	s.Prologue = nil
+	s.World = nil
 	play := func(d *executor.Driver) error {
 		if err := warmUp(d); err != nil {
 			return err
@@ -156,7 +203,7 @@ func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wai
 		waiter := d.Acquire(1, name)
 		stolen := waiter.Wait(hold)
 		found.held = !stolen && holder.Check(limits.StartupTime)
-		_, err := d.Inject(fault.Fault{Effect: fault.Crash}, nil)
+		_, err := d.Inject(fault.Fault{Effect: fault.Crash}, nil) // the default target is c0
 		if crashed := d.Now(); !stolen && waiter.Wait(wait) {
 			found.takeover = d.Now() - crashed
 		}

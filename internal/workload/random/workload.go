@@ -1,5 +1,9 @@
 package random
 
+// This file is the random workload: what each client does during a run. Read it from
+// generator.work, which starts a client's workers, through worker.loop to worker.turn. The
+// probabilities and time limits come from scenario.Workload.
+
 import (
 	"context"
 	"errors"
@@ -14,41 +18,59 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A generator yields the steps of one random run.
+// A generator has the state that all clients of one random run share. It embeds the driver of the
+// run, whose Now returns true time.
 type generator struct {
 	*executor.Driver
+	// scenario is the scenario of the run.
 	scenario scenario.Scenario
+	// promises are the subject's promises. The workload makes some calls only if a promise allows
+	// them.
 	promises history.Promises
+	// external means that the subject is a program, or a library that connects to the server by
+	// itself.
 	external bool
-	locks    []string
-	// overdue is set while c0 waits to release a lease that has ended. The next holder of the first lock clears it, and
-	// keeps the lock for one ttl.
+	// locks are the names of the locks. Methods refer to a lock by its index in this slice.
+	locks []string
+	// overdue arranges the late release of the prologue (see releaseLate). c0 sets it when it is
+	// ready to release a lease that has already ended. The next client that is granted lock 0 in an
+	// ordinary turn clears it and holds the lock for one ttl, so that c0 releases while that client
+	// is the holder.
 	overdue atomic.Bool
 }
 
-// A worker draws the calls of one goroutine of a client. It runs on that goroutine, so it reads the client's clock,
-// and is paused and killed with it.
+// A worker draws and makes the calls of one goroutine of a client. Its methods run on that
+// goroutine, so the faults of the client apply to them: they read the client's clock, and are
+// paused and killed with the client.
 type worker struct {
 	*generator
-	ctx      context.Context
-	client   *call.Client
-	thread   *call.Thread
-	rt       lock.Runtime
-	kind     scenario.Client
-	workload *scenario.Workload
-	ttl      time.Duration
+	ctx      context.Context    // ends with the client's process
+	client   *call.Client       // shared by all workers of the process
+	thread   *call.Thread       // makes this worker's calls, and records them in the history
+	rt       lock.Runtime       // the client's own clock, timers and goroutines
+	kind     scenario.Client    // what sets this client apart, such as its profile
+	workload *scenario.Workload // the probabilities and time limits of the choices
+	ttl      time.Duration      // the scenario's ttl
 }
 
 func (g *generator) newWorker(ctx context.Context, c *call.Client) *worker {
 	return &worker{
-		generator: g, ctx: ctx, client: c, thread: c.NewThread(), rt: c.Env().Runtime,
-		kind: g.scenario.World.Client(c.Env().Client), workload: &g.scenario.Workload, ttl: g.scenario.TTL.D(),
+		generator: g,
+		ctx:       ctx,
+		client:    c,
+		thread:    c.NewThread(),
+		rt:        c.Env().Runtime,
+		kind:      g.scenario.World.Client(c.Env().Client),
+		workload:  &g.scenario.Workload,
+		ttl:       g.scenario.TTL.D(),
 	}
 }
 
-// work takes turns on one or more goroutines, until the client's process ends.
+// work runs the random workload on the client c, until the client's process ends.
 func (g *generator) work(ctx context.Context, c *call.Client) {
 	w := g.newWorker(ctx, c)
+	// Some processes use their client from two or three goroutines. That needs the promise
+	// NoRetake, because otherwise one goroutine could be granted a lock that another already holds.
 	if g.promises.NoRetake && w.kind.Profile != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
 		for range 1 + c.Choose("parallel/tasks", 2) {
 			w.rt.Go(func() { g.newWorker(ctx, c).loop() })
@@ -57,37 +79,50 @@ func (g *generator) work(ctx context.Context, c *call.Client) {
 	w.loop()
 }
 
-// do takes a step, and returns the grant if there is one. Its outcome is in the history.
+// do makes the call s, and returns the grant if the call yields one. It drops the error, because
+// the outcome is recorded in the history, where the checker judges it.
 func (w *worker) do(s call.Step) *call.Grant {
 	g, _ := w.thread.Do(w.ctx, s)
 	return g
 }
 
-// duration draws a duration of up to limit, biased toward short ones.
+// duration draws a positive duration below about limit from the named stream. To favor short
+// durations, it first draws the upper bound: 1/9 of limit or 2/9 of limit, each in a quarter of the
+// draws, and otherwise 8/9 of limit.
 func (w *worker) duration(stream string, limit time.Duration) time.Duration {
 	scale := []uint64{1, 2, 8, 8}[w.client.Choose(stream+"/scale", 4)]
 	return time.Duration(1 + w.client.Choose(stream, uint64(limit)/9*scale+1))
 }
 
+// chance returns true with a probability of permille/1000. It draws nothing if permille is 0.
 func (w *worker) chance(stream string, permille uint64) bool {
 	return permille > 0 && w.client.Choose(stream, 1000) < permille
 }
 
+// coin returns true with a probability of one half.
 func (w *worker) coin(stream string) bool { return w.client.Choose(stream, 2) == 0 }
 
+// anyLock draws the index of a lock.
 func (w *worker) anyLock() int { return int(w.client.Choose("lock", uint64(len(w.locks)))) }
 
+// loop takes turns until the client's process ends. Before each turn the worker thinks, that is, it
+// sleeps for a random time. The client's profile may change the longest time to think, and the kind
+// of turn.
 func (w *worker) loop() {
 	for w.ctx.Err() == nil {
-		think, turn := w.workload.ThinkMax.D(), w.turn
+		think := w.workload.ThinkMax.D()
+		turn := w.turn
 		switch w.kind.Profile {
 		case scenario.Occasional:
 			think *= time.Duration(4 * w.scenario.Clients)
 		case scenario.Solitary:
 			turn = w.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
+			// These profiles are hasty, but only from shortly before the faults end, because their
+			// many turns would take too long to simulate for a whole run.
 			if w.Now() >= w.scenario.HasteAt() {
-				think, turn = w.pace()/2, w.hastyTurn
+				think = w.pace() / 2
+				turn = w.hastyTurn
 			}
 		}
 		if w.rt.Sleep(w.ctx, w.duration("think", think)) != nil {
@@ -100,7 +135,8 @@ func (w *worker) loop() {
 	}
 }
 
-// solitaryTurn holds the client's own lock for several leases.
+// solitaryTurn is the turn of a client with the profile Solitary. The client acquires the lock that
+// matches its own index, and holds it for several ttls or until the lease is lost.
 func (w *worker) solitaryTurn() {
 	if g := w.acquire(w.client.Env().Client%len(w.locks), subjects.Options{Try: w.client.Role().TryOnly}); g != nil {
 		_ = w.rt.Sleep(g.Lease().Lost(), 2*w.ttl+w.duration("hold", 4*w.ttl))
@@ -108,16 +144,24 @@ func (w *worker) solitaryTurn() {
 	}
 }
 
-// pace returns the longest step of a hasty turn, such that the record changes during most round trips
-// of the farthest client.
+// pace returns the time scale of hasty turns, the very short turns of some profiles (see
+// hastyTurn). The scale is about one round trip of the client that is farthest from the store, so
+// that hasty clients change the record during most of that client's round trips. This tests whether
+// a distant client can keep its lease although the record keeps changing between its reads and its
+// writes.
 func (w *worker) pace() time.Duration {
-	const shortest = 50 // of a ttl; shorter steps would take too long to simulate
+	// The pace is at least ttl/shortest, because faster turns would take too long to simulate.
+	const shortest = 50
 	return max(w.scenario.World.MaxDistance()*3/2, w.ttl/shortest)
 }
 
-// hastyTurn is the turn of a client with a hasty profile.
+// hastyTurn is the very short turn of a client with a hasty profile (see pace). The client holds
+// the lock only for a moment. The profiles differ in how they wait: Impatient and ShortLived
+// clients give up soon, a CrashLooping client crashes soon, and a Busy client waits as in an
+// ordinary turn. A ShortLived client is also closed and opened anew after each turn.
 func (w *worker) hastyTurn() {
-	i, step := w.anyLock(), w.duration("hasty", w.pace())
+	i := w.anyLock()
+	step := w.duration("hasty", w.pace())
 	o := subjects.Options{Try: w.client.Role().TryOnly, Shared: w.kind.Reader}
 	switch {
 	case w.kind.Profile == scenario.CrashLooping:
@@ -137,7 +181,8 @@ func (w *worker) hastyTurn() {
 	}
 }
 
-// turn acquires a lock, uses it and releases it, or closes the client.
+// turn is an ordinary turn: the worker acquires a lock with random options, uses it, and ends the
+// grant. Now and then it closes and reopens the client instead.
 func (w *worker) turn() {
 	if w.chance("close", w.workload.Close) {
 		w.close()
@@ -155,6 +200,8 @@ func (w *worker) turn() {
 	if w.kind.Profile == scenario.Hurried && !o.Try {
 		o.WaitLimit = w.duration("hurry", w.ttl/2)
 	}
+	// If the lock has a Do method, which acquires, runs a function and releases, some of the turns
+	// without options use that method.
 	_, hasDo := w.client.Locker().(subjects.Doer)
 	if o == (subjects.Options{}) && w.chance("do", w.workload.Do) && hasDo {
 		s := w.acquireStep(i, o)
@@ -165,20 +212,23 @@ func (w *worker) turn() {
 	}
 }
 
-// use holds lock i, and ends the grant in one of the ways that the workload has.
+// use holds lock i, which was granted as g with the options o, and then ends the grant: by a
+// release, a downgrade or a crash, or by abandoning the lease after it has expired.
 func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Profile == scenario.Lingering && w.coin("linger") {
 		hold += w.workload.HoldMax.D()
 	}
 	if i == 0 && w.overdue.Swap(false) {
+		// c0 is waiting for a new holder, to release its ended lease (see releaseLate). Hold the
+		// lock for long enough that the release arrives meanwhile.
 		hold = w.ttl
 	} else if !o.NoRenewal && w.chance("die", w.workload.Die) {
 		w.holdAndCrash(g, i)
 		return
 	}
 	if o.NoRenewal {
-		hold = 3 * w.ttl / 2
+		hold = 3 * w.ttl / 2 // long enough for the lease to expire
 	}
 	w.hold(g, i, hold)
 	_, downgrades := g.Lease().(subjects.Downgrader)
@@ -192,7 +242,8 @@ func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 	}
 }
 
-// acquireStep returns the step that acquires lock i. If that waits, it may get a wait limit.
+// acquireStep returns the step that acquires lock i with the options o. A blocking acquire without
+// a wait limit is sometimes given a random limit.
 func (w *worker) acquireStep(i int, o subjects.Options) call.Step {
 	if !o.Try && o.WaitLimit == 0 && w.chance("wait-limit", w.workload.WaitLimit) {
 		o.WaitLimit = w.duration("wait-limit/after", 2*w.ttl)
@@ -200,25 +251,35 @@ func (w *worker) acquireStep(i int, o subjects.Options) call.Step {
 	return call.Step{Op: history.OpAcquire, Lock: w.locks[i], Options: o}
 }
 
-// acquire acquires lock i, or returns nil. The caller may give up.
+// acquire acquires lock i with the options o, and returns the grant, or nil if the lock was not
+// granted. It sometimes arranges for a blocking acquire to be canceled after a while.
 func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
 	s := w.acquireStep(i, o)
 	switch {
 	case s.WaitLimit > 0 && w.kind.Profile == scenario.Impatient && w.coin("cancel"):
-		s.WaitLimit, s.GiveUpAfter = 0, s.WaitLimit // as if the context had a deadline instead
+		// Cancel the call instead of passing the limit to the lock, as a context's deadline would.
+		s.GiveUpAfter = s.WaitLimit
+		s.WaitLimit = 0
 	case s.WaitLimit == 0 && !s.Try && w.chance("give-up", w.workload.GiveUp):
-		s.GiveUpAfter = w.duration("patience", 2*w.ttl) // renaming a stream would change the run of every seed
-		// A timer rarely fires during a write, which is when a lock has something to withdraw.
+		s.GiveUpAfter = w.duration("patience", 2*w.ttl)
+		// A lock that promises Withdraws must undo the write of a canceled acquire. A timer rarely
+		// fires just while that write is on its way, so half of the cancellations are aimed at the
+		// write.
 		s.GiveUpAtWrite = w.promises.Withdraws > 0 && w.coin("give-up/at-write")
 	}
 	return w.do(s)
 }
 
+// release releases g.
 func (w *worker) release(g *call.Grant) {
-	_ = g.Refresh(w.ctx) // a process that is paused releases nothing
+	// Query a program about its lease first. The query blocks while the program is paused, so the
+	// history does not show a release at a time at which the program cannot make one.
+	_ = g.Refresh(w.ctx)
 	w.do(call.Step{Op: history.OpRelease, Grant: g})
 }
 
+// close closes the client and opens a new one. If the client's role is to exit after a close, its
+// process stays down for a random time.
 func (w *worker) close() {
 	s := call.Step{Op: history.OpClose}
 	if w.client.Role().ExitAfterClose {
@@ -227,7 +288,8 @@ func (w *worker) close() {
 	w.do(s)
 }
 
-// downgrade turns a writer into a reader, which holds the lock and releases it.
+// downgrade turns g, a writer's grant of lock i, into a reader's grant. It then holds the lock as a
+// reader for a while, and releases it.
 func (w *worker) downgrade(g *call.Grant, i int, o subjects.Options) {
 	reader, err := w.thread.Do(w.ctx, call.Step{Op: history.OpDowngrade, Grant: g, Options: o})
 	if reader != nil {
@@ -238,8 +300,9 @@ func (w *worker) downgrade(g *call.Grant, i int, o subjects.Options) {
 	}
 }
 
-// abandon lets others take over a lease that has ended for its holder. A library may keep a local
-// mutex or a thread until the lease is released, so an external lock is released one ttl later.
+// abandon leaves g, a lease that has ended for its holder, for other clients to take over, without
+// releasing it. The lease of an external subject is released after all, one ttl later, because a
+// library may keep a local mutex or a thread until the release.
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Step{Op: history.OpExpire, Grant: g})
@@ -248,25 +311,34 @@ func (w *worker) abandon(g *call.Grant) {
 	}
 }
 
-// ended reports whether the lease has ended for its holder. A program is queried before its lease
-// counts as expired, because its clock may have stopped since its last response.
+// ended reports whether the lease of g has ended for its holder: it was reported lost, or has
+// expired by the client's clock.
 func (w *worker) ended(g *call.Grant) bool {
 	l := g.Lease()
 	expired := func() bool {
 		until, bounded := l.ValidUntil()
 		return bounded && w.rt.Now() >= until
 	}
+	// For a program, ValidUntil is only as recent as the program's last response. Query the program
+	// before its lease counts as expired, because the program's clock may have stopped since then.
 	if _, remote := l.(subjects.Remote); remote && l.Lost().Err() == nil && expired() {
 		_ = g.Refresh(context.Background())
 	}
 	return l.Lost().Err() != nil || expired()
 }
 
-// hold keeps lock i for a while and uses the resource, as long as the holder considers its lease valid.
+// hold keeps lock i, which was granted as g, for the duration d. It returns early if the lease
+// ends, and does not release the lock. It first reads the data that is stored with the lock. It
+// then accesses the protected resource again and again, and sometimes renews the lease by hand or
+// takes a second lock.
 func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
-	every, now := w.workload.EffectEvery.D(), w.rt.Now
+	every := w.workload.EffectEvery.D()
+	now := w.rt.Now
 	if _, remote := g.Lease().(subjects.Remote); remote {
-		now = w.client.Env().Monotonic // work continues after a suspend, which shows what the program then says
+		// Time the hold of a program with the clock that stops while the machine is suspended. The
+		// hold then goes on after a suspend, which shows whether the program notices that its lease
+		// has run out.
+		now = w.client.Env().Monotonic
 	}
 	until := now() + d
 	w.do(call.Step{Op: history.OpLoad, Grant: g})
@@ -285,7 +357,10 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	}
 }
 
-// useResource reads the resource, waits for a moment, and writes. A shared holder only reads.
+// useResource makes one access to the resource that g protects, which is a counter. The holder
+// changes the data that is stored with the lock, reads the counter, sleeps for a moment, and writes
+// the counter if its lease has not ended. The sleep gives a fault the chance to strike between the
+// read and the write. A reader does not write.
 func (w *worker) useResource(g *call.Grant) {
 	w.mayAsk(g)
 	w.do(call.Step{Op: history.OpStore, Grant: g})
@@ -299,14 +374,17 @@ func (w *worker) useResource(g *call.Grant) {
 	w.do(call.Step{Op: history.OpWrite, Grant: g})
 }
 
+// mayAsk sometimes asks the lease of g how long it is still valid, if the lease can tell. The
+// answer is recorded for the checker.
 func (w *worker) mayAsk(g *call.Grant) {
 	if _, ok := g.Lease().(subjects.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
 		w.do(call.Step{Op: history.OpAsk, Grant: g})
 	}
 }
 
-// holdAnother acquires and uses a second lock. To avoid deadlocks, that has a higher index than the
-// one that is held, and the acquire has a wait limit.
+// holdAnother acquires, holds and releases a second lock while the worker holds the lock with the
+// index held. To avoid deadlocks, the second lock has a higher index, and the acquire is a try or
+// has a wait limit.
 func (w *worker) holdAnother(held int) {
 	i := held + 1 + int(w.client.Choose("another/lock", uint64(len(w.locks)-held-1)))
 	o := subjects.Options{Try: true}
@@ -319,8 +397,10 @@ func (w *worker) holdAnother(held int) {
 	}
 }
 
-// holdAndCrash holds the lock and crashes at a random moment between renewals. Failover time is measured
-// from that moment.
+// holdAndCrash holds lock i, which was granted as g, for a random part of a ttl, and then crashes
+// the client, which restarts later. The time is uniformly distributed, so that the crash falls
+// anywhere between two renewals: the time that a takeover needs is measured from the crash. If the
+// lease ends first, the client does not crash.
 func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	w.hold(g, i, time.Duration(w.client.Choose("die/after", uint64(w.ttl))))
 	switch {
@@ -328,7 +408,9 @@ func (w *worker) holdAndCrash(g *call.Grant, i int) {
 		w.do(call.Step{Op: history.OpCrash, Downtime: time.Duration(w.client.Choose("die/for", 2*uint64(w.ttl)))})
 	case w.promises.EndIsFinal:
 		w.abandon(g)
-	default: // it is still being renewed, and could resume with nobody to release it
+	default:
+		// Without the promise EndIsFinal, the lock may still be renewing the lease. If the lease
+		// were abandoned and became valid again, nobody would ever release it.
 		w.release(g)
 	}
 }

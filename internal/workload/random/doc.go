@@ -1,0 +1,33 @@
+// Package random plays and checks random runs. In a random run, clients contend for locks, hold
+// them, access the resource that a lock protects, and release the locks or let them expire.
+// Meanwhile the executor injects the faults of the scenario's plan. The run ends with a phase
+// without faults, in which the locks must be granted again. A run takes place either in the
+// simulator, where it can be repeated exactly, or live, in real time.
+//
+// Start with [Run] in random.go. workload.go has what the clients do, and prologue.go the fixed
+// script with which a live run begins. check.go gives a run its verdict, cause.go finds out how two
+// clients came to hold a lock at once, and setup.go tells a wrong set-up from a bug in the lock.
+// Package explore/search builds on this package: it runs many seeds, which is called a sweep, and
+// shrinks a scenario that fails.
+//
+// # Terms
+//
+//   - c0, c1 and so on are the clients, by index.
+//   - A turn is one round of a client: it acquires a lock, holds it, and releases it.
+//   - A writer holds a lock in exclusive mode, and a reader in shared mode.
+//   - The record of a lock is its entry in the store.
+//   - A profile is a way in which one client departs from the usual turns; see [scenario.Profile].
+//   - A program is a subject whose clients are separate processes, which the executor queries about
+//     their leases. An external subject is a program, or a library that connects to the server by
+//     itself.
+//   - In a live run, each client reaches the server through a proxy, which injects the network
+//     faults. A lock that connects in another way bypasses its proxy.
+//   - True time is the time since the start of the run. A client's own clock may differ from it,
+//     because faults make clocks drift or jump.
+//
+// # Random choices
+//
+// Every choice is drawn from the scenario's seed. Each kind of choice has a stream of random
+// numbers of its own, with a name such as "hold" or "try". Renaming a stream, or adding, removing
+// or reordering draws, changes the runs that existing seeds stand for.
+package random
