@@ -1,5 +1,9 @@
 package bench
 
+// This file has the Acquire benchmark: its configuration, the loop over the cells of its result,
+// and the measurement of the cases in which no client waits for another. The cases in which clients
+// compete are measured in contended.go.
+
 import (
 	"cmp"
 	"context"
@@ -19,42 +23,47 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// Case is a situation in which Acquire measures.
+// A Case is a situation in which [Acquire] measures the time to get a lock.
 type Case string
 
 const (
-	// Uncontended acquires a free lock that another client held last.
+	// Uncontended times the acquire of a free lock whose last holder was another client.
 	Uncontended Case = "uncontended"
-	// Reacquire acquires a free lock that this client held last.
+	// Reacquire times the acquire of a free lock whose last holder was the same client.
 	Reacquire Case = "reacquire"
-	// FirstUse acquires a lock that nobody has held.
+	// FirstUse times the acquire of a lock that nobody has held before.
 	FirstUse Case = "first-use"
-	// HandOff passes a lock along a standing queue, and times from the call of a release to the next grant.
+	// HandOff passes a lock among clients that are all waiting for it. It times the interval from
+	// one client's call of release to the grant to the next client.
 	HandOff Case = "hand-off"
-	// Burst lets all clients acquire one free lock at the same moment, and times each acquire.
+	// Burst makes all clients ask for one free lock at the same moment, and times each acquire.
 	Burst Case = "burst"
 )
 
 // Cases lists all cases.
 func Cases() []Case { return []Case{Uncontended, Reacquire, FirstUse, HandOff, Burst} }
 
+// contended reports whether clients compete for the same lock in case c.
 func (c Case) contended() bool { return c == HandOff || c == Burst }
 
 // AcquireConfig configures Acquire. Only Target is required.
 type AcquireConfig struct {
 	Target
-	// Cases defaults to all but FirstUse.
+	// Cases lists the cases to measure. The default is all cases except FirstUse.
 	Cases []Case
-	// Clients lists the numbers of clients for HandOff and Burst. The default is DefaultClients.
+	// Clients lists the numbers of clients with which to measure HandOff and Burst. The default is
+	// DefaultClients.
 	Clients []int
-	// Rates lists the acquires per second of the other cases. By default the rate is low enough that acquires
-	// do not compete for the server.
+	// Rates lists the rates, in acquires per second, at which to measure Uncontended, Reacquire and
+	// FirstUse. By default the rate is low enough that the acquires do not compete for the server.
 	Rates []float64
-	// Faults lists the plans to measure under, one after another; see [Conditions].
+	// Faults lists sets of faults; see [Conditions]. Each case is measured once under each set. The
+	// default is one measurement without faults.
 	Faults []fault.Plan
-	// Samples is the number of samples for each cell, by default DefaultSamples. Duration is the time after which
-	// a cell makes do with fewer, by default DefaultAcquireDuration.
-	Samples  int
+	// Samples is the number of samples to take for each cell. Zero means DefaultSamples.
+	Samples int
+	// Duration is the time after which a cell ends even if it has fewer samples. Zero means
+	// DefaultAcquireDuration.
 	Duration time.Duration
 }
 
@@ -74,7 +83,9 @@ func (c AcquireConfig) withDefaults() AcquireConfig {
 	if len(c.Clients) == 0 {
 		c.Clients = []int{DefaultClients}
 	}
-	c.Faults, c.Samples, c.Duration = conditions(c.Faults).orNone(), cmp.Or(c.Samples, DefaultSamples), cmp.Or(c.Duration, DefaultAcquireDuration)
+	c.Faults = conditions(c.Faults).orNone()
+	c.Samples = cmp.Or(c.Samples, DefaultSamples)
+	c.Duration = cmp.Or(c.Duration, DefaultAcquireDuration)
 	return c
 }
 
@@ -90,26 +101,40 @@ func (c AcquireConfig) Validate() error {
 		if !(r >= minRate && r <= maxRate) {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
+		// At a fixed rate, the samples are taken within Samples/rate seconds. That time must span a
+		// whole period of a recurring partition, or the samples could all miss the partition.
 		for _, f := range c.Faults {
 			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
-				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s", r, need, size(f, fault.Partition))
+				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s",
+					r, need, size(f, fault.Partition))
 			}
 		}
 	}
 	return cmp.Or(
-		known("case", c.Cases, Cases()), distinct("case", c.Cases), distinct("clients", c.Clients), distinct("rate", c.Rates),
-		validateEffort("samples", c.Samples, c.Duration), conditions(c.Faults).validate(), c.Target.Validate())
+		known("case", c.Cases, Cases()),
+		distinct("case", c.Cases),
+		distinct("clients", c.Clients),
+		distinct("rate", c.Rates),
+		validateEffort("samples", c.Samples, c.Duration),
+		conditions(c.Faults).validate(),
+		c.Target.Validate(),
+	)
 }
 
+// known returns an error if a value in given is not in all. what is the noun for a value in the
+// error message, such as "case".
 func known[T ~string](what string, given, all []T) error {
 	for _, x := range given {
 		if !slices.Contains(all, x) {
-			return fmt.Errorf("unknown %s %q; available: %s", what, x, strings.ReplaceAll(strings.Trim(fmt.Sprint(all), "[]"), " ", ", "))
+			return fmt.Errorf("unknown %s %q; available: %s",
+				what, x, strings.ReplaceAll(strings.Trim(fmt.Sprint(all), "[]"), " ", ", "))
 		}
 	}
 	return nil
 }
 
+// distinct returns an error if list has a value twice. what is the noun for a value in the error
+// message.
 func distinct[T comparable](what string, list []T) error {
 	for i, x := range list {
 		if slices.Contains(list[:i], x) {
@@ -119,6 +144,8 @@ func distinct[T comparable](what string, list []T) error {
 	return nil
 }
 
+// validateEffort checks the number of samples n and the time limit d of a cell. what is the name of
+// n in the error message.
 func validateEffort(what string, n int, d time.Duration) error {
 	if n < 1 || n > maxSamples {
 		return fmt.Errorf("%s %d is not between 1 and %s", what, n, humanize.Count(maxSamples))
@@ -129,14 +156,17 @@ func validateEffort(what string, n int, d time.Duration) error {
 	return nil
 }
 
-// row is what one cell of Acquire measures.
+// A row holds the parameters of one cell of the result, such as "hand-off among 8 clients with a
+// latency of 10ms".
 type row struct {
 	Case
-	clients int     // if the case is contended
-	rate    float64 // otherwise; 0 for the default
-	faults  fault.Plan
+	clients int        // number of competing clients; 0 unless the case is contended
+	rate    float64    // acquires per second; 0 for the default rate, and if the case is contended
+	faults  fault.Plan // the faults to measure under
 }
 
+// rows returns a row for each combination of a case, a number of clients or a rate, and a set of
+// faults.
 func (c AcquireConfig) rows() (rows []row) {
 	for _, k := range c.Cases {
 		var variants []row
@@ -161,6 +191,7 @@ func (c AcquireConfig) rows() (rows []row) {
 	return rows
 }
 
+// labels returns the parameters of r as the labels of its cell.
 func (c AcquireConfig) labels(r row) []result.Label {
 	labels := []result.Label{{Key: result.CaseLabel, Value: string(r.Case)}}
 	if r.clients > 0 {
@@ -172,7 +203,7 @@ func (c AcquireConfig) labels(r row) []result.Label {
 	return append(labels, conditions(c.Faults).labels(r.faults)...)
 }
 
-// distribution returns the name of what the row times.
+// distribution returns the name under which the row's samples appear in the result.
 func (r row) distribution() string {
 	if r.Case == HandOff {
 		return result.HandOffName
@@ -180,7 +211,8 @@ func (r row) distribution() string {
 	return result.AcquireName
 }
 
-// Acquire measures how long it takes to get a lock.
+// Acquire measures how long it takes to get a lock. The result has a cell for each combination of
+// the parameters in c.
 func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -196,7 +228,9 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	return b.finish(ctx, err, acquireAnswer(b.Cells))
 }
 
-// acquireAnswer summarizes the first case and, if there is no curve to describe, the hand-off.
+// acquireAnswer returns the sentences that sum up the result. They describe the first case that was
+// measured. If that case has only one cell, its sentence is short, and a second sentence describes
+// the hand-off, provided that it was measured.
 func acquireAnswer(cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
@@ -208,7 +242,9 @@ func acquireAnswer(cells []result.Cell) string {
 		}[c] + ": " + curve(cells, result.CaseLabel, string(c)) + "."
 	}
 	count := func(c Case) int {
-		return len(slices.DeleteFunc(slices.Clone(cells), func(cell result.Cell) bool { return cell.Label(result.CaseLabel) != string(c) }))
+		return len(slices.DeleteFunc(slices.Clone(cells), func(cell result.Cell) bool {
+			return cell.Label(result.CaseLabel) != string(c)
+		}))
 	}
 	first := Case(cells[0].Label(result.CaseLabel))
 	if first != HandOff && count(first) == 1 && count(HandOff) > 0 {
@@ -217,9 +253,12 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// acquire starts the clients, and calls each for every row with the function that measures it.
+// acquire starts the clients, and calls the function each once for every row of c. each receives a
+// function that measures the row into a tally. The caller thus chooses the tally, which lets Peers
+// collect the samples of several calls in one cell.
 func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
-	n, rows := 2, c.rows()
+	n := 2 // the number of clients; the uncontended cases need two
+	rows := c.rows()
 	for _, r := range rows {
 		n = max(n, r.clients)
 	}
@@ -238,22 +277,32 @@ func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r ro
 	})
 }
 
-// acquirer measures the rows of Acquire, one after another.
+// An acquirer measures the rows of Acquire, one after another.
 type acquirer struct {
 	*session
-	samples  int
+	// samples is the number of samples to take for each row.
+	samples int
+	// duration is the time after which a row ends even if it has fewer samples.
 	duration time.Duration
-	// idleCycle is the time of an acquire and release without faults, and currentCycle that under the current ones.
-	idleCycle, currentCycle time.Duration
-	limit                   time.Duration // for one call
+	// idleCycle is the median time of an acquire and release without faults.
+	idleCycle time.Duration
+	// currentCycle is the median time of an acquire and release under the current row's faults,
+	// not counting partitions.
+	currentCycle time.Duration
+	// limit is how long to wait for one call of a client in the current row.
+	limit time.Duration
 }
 
-// The clients cycle for warmUpTime before anything is timed, so that a JIT compiler has seen their code.
 const (
-	warmUpTime   = time.Second
-	warmUpCycles = 10 // between looks at the time
+	// warmUpTime is how long the clients acquire and release locks before anything is timed. It
+	// gives a JIT compiler, such as that of a JVM, time to optimize their code.
+	warmUpTime = time.Second
+	// warmUpCycles is the number of acquires and releases between two checks of whether the warm-up
+	// is over.
+	warmUpCycles = 10
 )
 
+// warmUp exercises the clients, and sets a.idleCycle from their last acquires and releases.
 func (a *acquirer) warmUp() (err error) {
 	for end := a.Now() + min(warmUpTime, a.duration); err == nil && (a.idleCycle == 0 || a.Now() < end); {
 		a.idleCycle, err = a.cycleTime(warmUpCycles)
@@ -261,13 +310,18 @@ func (a *acquirer) warmUp() (err error) {
 	return err
 }
 
+// measure takes the samples of one row, and adds them to t.
 func (a *acquirer) measure(r row, t *tally) (err error) {
+	// Prepare the locks first, so that the faults do not slow the preparation down.
 	var turns []turn
 	if !r.contended() {
 		if turns, err = a.prepare(r); err != nil {
 			return err
 		}
 	}
+
+	// Start the faults that last throughout, such as latency, and see how long an acquire and
+	// release take under them.
 	steady, recurring := split(r.faults)
 	end, err := a.disturb(steady)
 	if err != nil {
@@ -280,10 +334,17 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 			return err
 		}
 	}
-	a.limit = a.callLimit() + PartitionPeriod*size(r.faults, fault.Partition) + time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
+	// A call may also have to wait out a partition, and wait until every other client has had the
+	// lock.
+	a.limit = a.callLimit() +
+		PartitionPeriod*size(r.faults, fault.Partition) +
+		time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
 	if !r.contended() {
 		a.countRequests(turns[0], t)
 	}
+
+	// Start the recurring partitions last, because they would have distorted a.currentCycle and the
+	// count of requests. Then take the samples.
 	heal, err := a.disturb(recurring)
 	if err != nil {
 		return err
@@ -302,18 +363,24 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	return cmp.Or(a.Err(), err)
 }
 
-// turn is one acquire of an uncontended case.
+// A turn is one planned acquire in an uncontended case: the client that makes it, and the name of
+// the lock.
 type turn struct {
 	client int
 	lock   string
 }
 
-// prepare returns a turn for each sample and one more, or as many as it has time for. Each has a new lock, since
-// a client may remember what happened to an old one.
+// prepare returns the turns of an uncontended row: one for each sample, and one more for
+// countRequests. Each turn has a new lock, because a client may remember what happened to a lock
+// that it has used, and acquire it faster or slower as a result.
+//
+// Unless the row has a fixed rate, prepare stops after half of a.duration, and so may return fewer
+// turns. It returns at least two.
 func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
 		next := turn{len(turns) % 2, a.NewLock()}
+		// Give the lock the previous holder that the case calls for. FirstUse has none.
 		if last, used := map[Case]int{Uncontended: 1 - next.client, Reacquire: next.client}[r.Case]; used {
 			_, err = a.cycle(last, next.lock, a.callLimit())
 		}
@@ -329,7 +396,9 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	return turns, nil
 }
 
-// countRequests counts the requests of one acquire, which has the server to itself.
+// countRequests makes the acquire of turn x, and adds to t a metric with the number of requests
+// that the client sent until the grant. No other acquire may be in progress, because its requests
+// would be counted too.
 func (a *acquirer) countRequests(x turn, t *tally) {
 	from := a.Now()
 	times, _ := a.cycle(x.client, x.lock, a.limit)
@@ -341,30 +410,42 @@ func (a *acquirer) countRequests(x turn, t *tally) {
 }
 
 const (
-	// minInterval is the least time between paced acquires by default, well above the precision of timers.
+	// minInterval is the shortest time between the starts of two acquires, unless the user sets a
+	// rate. It is well above the precision of timers, so that the schedule can be kept.
 	minInterval = 5 * time.Millisecond
-	// maxInFlight is how many paced acquires may overlap by default. With more, clients would open new
-	// connections all the time: SDKs keep about ten.
+	// maxInFlight is about how many acquires may be in progress at once, unless the user sets a
+	// rate. SDKs keep a pool of about ten connections for each client, so with more acquires the
+	// two clients would keep opening new connections.
 	maxInFlight = 16
 )
 
-// paced measures an uncontended case in an open loop: each acquire has a lock of its own, and begins on
-// schedule even if earlier ones have not returned. A closed loop would sample an outage only once.
+// paced measures an uncontended case. Each acquire has a lock of its own, and starts on a fixed
+// schedule even if earlier acquires have not returned. If each acquire waited for the previous one,
+// an outage would delay only a single sample however long it lasted, and the quantiles would hide
+// it.
 func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
+	// Choose the time between the starts of two acquires.
 	interval := max(minInterval, 2*a.idleCycle, a.currentCycle/maxInFlight)
-	if slices.ContainsFunc(a.target.Backends, func(k backend.Kind) bool { return k.Name == a.target.Backend && k.OneRecord }) {
-		interval = max(interval, 2*a.currentCycle) // acquires that overlap would not be uncontended
+	if slices.ContainsFunc(a.target.Backends, func(k backend.Kind) bool {
+		return k.Name == a.target.Backend && k.OneRecord
+	}) {
+		// This backend keeps all locks in one record, so even acquires of different locks would
+		// contend if they overlapped.
+		interval = max(interval, 2*a.currentCycle)
 	}
 	n := len(turns)
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)
 	} else {
+		// Spread the acquires over at least one period of the partitions, if there are any.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
 	stopBaseline, err := a.startBaseline(r, interval)
 	if err != nil {
 		return err
 	}
+
+	// Start the acquires on schedule until the turns or the time run out, and wait for them.
 	var joins []func()
 	var locks []string
 	for i, start := 0, a.Now(); i < n && a.Sleep(start+time.Duration(i)*interval-a.Now()) && a.Now() < w.most; i++ {
@@ -377,7 +458,13 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	for _, join := range joins {
 		join()
 	}
-	if writes, acquires := roundMedians(stopBaseline()), roundMedians(t.samples); writes != nil && acquires != nil && t.stuck == 0 {
+
+	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline).
+	// The ratio is taken separately for each tenth of the measurement, so that a change in the
+	// host's speed cancels out.
+	writes := roundMedians(stopBaseline())
+	acquires := roundMedians(t.samples)
+	if writes != nil && acquires != nil && t.stuck == 0 {
 		for i := range acquires {
 			acquires[i] /= writes[i]
 		}
@@ -387,7 +474,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	return nil
 }
 
-// addAcquire adds the time of an acquire, which may not have been granted.
+// addAcquire adds the duration of an acquire to t. An acquire that was not granted counts as stuck,
+// unless the run has been interrupted.
 func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 	switch {
 	case times.Granted != 0:
@@ -398,8 +486,12 @@ func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 	}
 }
 
-// startBaseline begins to time raw conditional writes, one halfway between every two acquires and through the
-// same proxy. There are none if the backend has no baseline, or if faults could make one fail.
+// startBaseline starts to measure the baseline, which is the time of one raw conditional write to
+// the store, without any lock library. It makes one write halfway between every two acquires,
+// through the same proxy as client 0. stop ends the writes and returns their durations.
+//
+// No writes are made if the backend does not offer them, if a fault could make one fail, or if the
+// user has set the rate.
 func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []time.Duration, err error) {
 	none := func() []time.Duration { return nil }
 	if has(r.faults, fault.Partition, fault.PacketLoss) || r.rate > 0 {
@@ -421,6 +513,8 @@ func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []t
 				return
 			}
 			t.add(a.Now() - start)
+			// Move to the next scheduled time in the future, skipping any that a slow write has
+			// missed.
 			next += (a.Now() - next).Truncate(interval) + interval
 			t.update(func() { goOn = !stopped })
 		}

@@ -1,5 +1,8 @@
 package bench
 
+// This file writes the result of Tune (see tune.go): the answer, which advises a lease setting or
+// says why there is none, and a cell for each setting that was measured.
+
 import (
 	"cmp"
 	"context"
@@ -13,11 +16,13 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// advise chooses among the measured settings, tries the choice, and returns the answer.
+// advise picks the best of the measured settings, confirms its figures in a final trial, and
+// returns the answer for the result. If no setting can be advised, the answer says why.
 func (t *tuner) advise(ctx context.Context) (string, error) {
 	best := t.measured.best(t.Needs)
 	switch {
 	case t.measured.broken():
+		// benchmark.finish puts "Two clients held the lock at once." before this sentence.
 		return "That happened without any fault, so no setting is safe.", nil
 	case best == nil:
 		return t.reject("No setting works: every holder lost its lock before it was made to fail."), nil
@@ -25,7 +30,8 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.Incomplete = true
 		return "Outages cannot be injected here, so no setting is known to survive them. With " + best.describe(""), nil
 	case !best.meets(t.Needs):
-		t.marked, t.remark = best, result.Nearest
+		t.marked = best
+		t.remark = result.Nearest
 		needs := describeNeeds(t.Needs)
 		return t.reject("No setting that was tried " + needs + ". The nearest is " + best.describe("")), nil
 	}
@@ -34,26 +40,34 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if refutation != "" {
-		t.marked, t.remark = best, result.Refuted
+		t.marked = best
+		t.remark = result.Refuted
 		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
 	}
+
+	// The setting is confirmed. Add the configuration that the user can paste.
 	for _, u := range best.uses {
 		t.Settings = append(t.Settings, u.Settings)
 	}
 	if describe := t.c.Subject.DescribeSettings; describe != nil {
 		t.Settings = append(t.Settings, describe(subjects.Settings{TTL: best.ttl, RenewEvery: best.renew}))
 	}
+	// If the user stated no needs, the answer describes the setting without recommending it.
 	verb := "With "
 	if t.Needs != (result.Needs{}) {
-		verb, t.marked, t.remark = "Use ", best, result.Advised
+		verb = "Use "
+		t.marked = best
+		t.remark = result.Advised
 	}
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// reject marks the result as one without advice, and returns its answer. If the host was overloaded, that may be
-// the reason, so the result is only incomplete.
+// reject marks the result as failed because no setting can be advised, and returns answer, which
+// gives the reason. If the host was overloaded, the host may be to blame instead of the lock.
+// reject then marks the result only as incomplete, and adds a warning to the answer.
 func (t *tuner) reject(answer string) string {
-	if t.lastRound.overloaded() || slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
+	if t.lastRound.overloaded() ||
+		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
 		t.Incomplete = true
 		return "Unknown, because the host was overloaded. " + answer
 	}
@@ -61,6 +75,8 @@ func (t *tuner) reject(answer string) string {
 	return answer
 }
 
+// describeNeeds returns the needs as a phrase, such as "fails over within 10s and survives an
+// outage of 3s". At least one need must be set.
 func describeNeeds(n result.Needs) string {
 	var needs []string
 	if n.MaxFailover > 0 {
@@ -72,15 +88,19 @@ func describeNeeds(n result.Needs) string {
 	return list(needs)
 }
 
-// describe returns the setting and what it gives, beginning in mid-sentence. evidence ends the first sentence.
+// describe returns sentences that state the setting and its figures, such as "ttl 9s, renew every
+// 3s: fails over within 10s ...". The text begins in the middle of a sentence, so the caller must
+// put words such as "Use " before it. evidence is inserted at the end of the first sentence.
 func (s *setting) describe(evidence string) string {
 	text := "ttl " + s.ttl.String()
-	if len(s.uses) > 0 { // each has its own renewal interval
+	// With uses, the renewal interval is left out, because each use has its own.
+	if len(s.uses) > 0 {
 		text += " for " + list(s.usesWhere(func(Use) bool { return true }))
 	} else if s.renews {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
+	// either lists the kinds of outage whose search satisfies f, as in "hold, partition or pause".
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
@@ -89,6 +109,8 @@ func (s *setting) describe(evidence string) string {
 		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survives))
 	}
 	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
+
+	// Add a warning for each weakness that the measurements have shown.
 	if !s.renews {
 		text += " The lock is not renewed, so work must end within the ttl."
 	}
@@ -115,7 +137,9 @@ func (s *setting) usesWhere(f func(Use) bool) (names []string) {
 	return names
 }
 
-// actualRenew returns the renewal interval: the one asked for, unless the holder clearly has another.
+// actualRenew returns the interval at which the holder really renews. This is the interval that the
+// lock was asked to use, unless a complete measurement saw an interval that differs from it by more
+// than a quarter.
 func (s *setting) actualRenew() time.Duration {
 	if !s.partial && s.renewedEvery > 0 && (s.renewedEvery-s.renew).Abs() > s.renew/4 {
 		return s.renewedEvery
@@ -123,7 +147,7 @@ func (s *setting) actualRenew() time.Duration {
 	return s.renew
 }
 
-// addSetting adds the cell of a setting.
+// addSetting adds a cell with the measurements of s to the result.
 func (t *tuner) addSetting(s *setting) {
 	target := t.c.with(s.ttl, Renewal{Every: s.renew})
 	labels := slices.Concat(leaseLabels(target), conditions{t.c.Network}.labels(t.c.Network))
@@ -135,6 +159,7 @@ func (t *tuner) addSetting(s *setting) {
 	} else if s.partial {
 		cell.Remark = partialRemark
 	}
+	// add adds a metric to the cell, unless its value is negative, which means unknown.
 	add := func(name, unit string, value float64, better result.Direction, overlaps int) {
 		if value >= 0 {
 			m := result.Metric{Name: name, Unit: unit, Value: value, Better: better, Overlaps: overlaps}
@@ -154,7 +179,9 @@ func (t *tuner) addSetting(s *setting) {
 		add(result.SkewToleratedName, "ns", float64(s.skew.passed()), result.HigherIsBetter, 0)
 	}
 	if s.requests > 0 && !s.partial {
-		unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1) // a few periods give two digits at best
+		// Round the rate to two significant digits, because it was measured over only a few
+		// renewals.
+		unit := math.Pow(10, math.Floor(math.Log10(s.requests))-1)
 		add(result.RequestRateName, "1/h", math.Round(s.requests/unit)*unit, result.LowerIsBetter, 0)
 	}
 	cell.AddDistribution(result.NewDistribution(result.FailoverName, s.failovers.samples))
@@ -162,12 +189,15 @@ func (t *tuner) addSetting(s *setting) {
 	t.noteLimits(s)
 }
 
-// noteLimits adds a note for each thing that the cell of a setting does not show.
+// noteLimits adds notes to the result about what the cell of s does not show: the uses that survive
+// less than the lock itself, the faults that could not be injected, the histories that could not be
+// checked, and a renewal interval that the lock did not follow.
 func (t *tuner) noteLimits(s *setting) {
 	tallies := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
 	skipped := []error{s.skew.skipped}
 	for i := range s.outages {
-		tallies, skipped = append(tallies, &s.outages[i].tally), append(skipped, s.outages[i].skipped)
+		tallies = append(tallies, &s.outages[i].tally)
+		skipped = append(skipped, s.outages[i].skipped)
 	}
 	if s == t.marked && s.reserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })

@@ -1,5 +1,10 @@
 package bench
 
+// This file has the Failover benchmark for an application. An application is a whole program that
+// runs as several replicas, which either elect a leader or share tasks from a queue. Its lock
+// cannot be called directly, so the benchmark makes the working replica fail, and times the
+// interruption of the work.
+
 import (
 	"cmp"
 	"context"
@@ -23,20 +28,29 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// DefaultApplicationTrials bounds a median. Each trial of an application needs new processes.
+// DefaultApplicationTrials is the default number of failovers in each cell for an application. It
+// is enough for a median with a confidence interval. It is much less than DefaultSamples because
+// each trial must start new processes.
 const DefaultApplicationTrials = 10
 
+// validateApplication is Validate for a subject that is an application.
 func (c FailoverConfig) validateApplication() error {
 	hasSettings := c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0
 	if hasSettings || len(slices.Concat(c.Faults...)) > 0 {
-		return errors.New("an application is measured with its own settings and without further faults; only its failures and trials can be chosen")
+		return errors.New("an application is measured with its own settings and without further faults; " +
+			"only its failures and trials can be chosen")
 	}
 	return cmp.Or(
-		known("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}), distinct("failure", c.Failures),
-		validateEffort("trials", cmp.Or(c.Trials, 1), 1), c.Subject.Application.Validate())
+		known("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
+		distinct("failure", c.Failures),
+		validateEffort("trials", cmp.Or(c.Trials, 1), 1),
+		c.Subject.Application.Validate(),
+	)
 }
 
-// applicationFailover adds a cell for each failure. A trial is a probe, whose seed decides the moment of the failure.
+// applicationFailover measures an application, and adds a cell for each kind of failure. Each trial
+// is a probe that makes one replica fail while it is working. The trials differ in their seeds,
+// which decide the exact moment of the failure.
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
 	limiter := &replica.Limiter{Busy: explore.BusyHost()}
 	play := func(s scenario.Scenario) (*executor.Result, error) {
@@ -45,6 +59,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	c.progress("measuring the application")
+	// Run the application without a fault and with a crash, to learn its timing (the profile).
 	calm, crash, err := explore.MeasureApplication(ctx, play, s, false)
 	if err != nil {
 		return err
@@ -53,23 +68,33 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		return errors.New("the replicas fail without any fault, so there is no failover; see locksim probe")
 	}
 	b.Server = calm.Server
-	failures, m := c.Failures, calm.Scenario.Probe.Profile
-	step, add := replica.Leader, (*tally).addGap
+	failures := c.Failures
+	m := calm.Scenario.Probe.Profile
+	step := replica.Leader // what the replica is doing when it fails
+	add := (*tally).addGap // takes the sample from a trial
 	if calm.Params.HasTasks() {
 		if m.Permanent {
 			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
 		}
-		step, add = replica.Work, (*tally).addRedelivery
+		step = replica.Work
+		add = (*tally).addRedelivery
 	}
 	if len(failures) == 0 {
+		// A partition makes sense only if the replicas were seen to send requests.
 		failures = []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 	}
 	for i, failure := range failures {
 		c.progress("%d of %d: %s", i+1, len(failures), failure)
-		s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: step}, Fault: fault.Fault{Effect: failure}, Profile: m}
+		s.Probe = &script.Probe{
+			Script:  replica.InTurn,
+			Point:   script.Point{Step: step},
+			Fault:   fault.Fault{Effect: failure},
+			Profile: m,
+		}
 		var t tally
 		var all sync.WaitGroup
-		errs, room := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials)), make(chan struct{}, limiter.Workers(s))
+		errs := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials))
+		room := make(chan struct{}, limiter.Workers(s)) // limits how many trials run at once
 		for trial := range errs {
 			s := s
 			s.Seed = uint64(trial)
@@ -87,7 +112,8 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		all.Wait()
 		err := cmp.Or(errs...)
 		b.addCell(&t, result.FailoverName, err != nil,
-			result.Label{Key: result.FailureLabel, Value: string(failure)}, result.Label{Key: result.TTLLabel, Value: humanize.Duration(replica.Params(s).TTL)})
+			result.Label{Key: result.FailureLabel, Value: string(failure)},
+			result.Label{Key: result.TTLLabel, Value: humanize.Duration(replica.Params(s).TTL)})
 		if err != nil {
 			return err
 		}
@@ -95,34 +121,44 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	return nil
 }
 
-// addVerdict adds the length of a trial, and whether it did any work twice.
+// addVerdict checks the history of the trial r, and counts an overlap if a former leader went on
+// working or a task ran twice. It also records how long the trial took, and for how long the host
+// stalled.
 func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
 	twice := func(s verdict.Symptom) bool {
 		return s.Violates() && (s.Kind == verdict.LateWork || s.Kind == verdict.RanTwice)
 	}
 	t.update(func() {
-		t.timed, t.stalled = t.timed+r.Params.End, t.stalled+r.Counters.Stalled
+		t.timed += r.Params.End
+		t.stalled += r.Counters.Stalled
 		if slices.ContainsFunc(v.Symptoms, twice) {
 			t.overlaps++
 		}
 	})
 }
 
-// addRedelivery adds the time from the failure until the interrupted task began again, or else was done after all.
+// addRedelivery adds the sample of a trial in which the replicas share tasks. The sample is the
+// time from the failure until the interrupted task began again.
 func (t *tally) addRedelivery(r *executor.Result) {
 	switch task, wait := replica.Redelivery(r); {
 	case task == nil:
+		// The failure interrupted no task, so there is no sample.
 	case wait > 0:
 		t.add(wait)
 	case task.Runs[0].To != history.Forever:
+		// The task did not begin again, but its first run finished after all, for example
+		// after a pause. The sample is the time until it finished.
 		t.add(task.Runs[0].To - r.Firings[0].At)
 	default:
+		// The task neither began again nor finished before the trial ended.
 		t.addStuck(r.Params.End - r.Firings[0].At)
 	}
 }
 
-// addGap adds the time from the victim's last unit of work until its successor's first.
+// addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
+// from the last unit of work of the victim, which is the replica that was made to fail, until
+// another replica first makes progress. If no other replica does, the sample counts as stuck.
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
 	advances := r.Params.Profile.Work.Progress()
@@ -138,6 +174,8 @@ func (t *tally) addGap(r *executor.Result) {
 	t.addStuck(r.Params.TTL)
 }
 
+// gapAnswer returns the sentence that sums up the result for an application. It describes the first
+// kind of failure that was measured.
 func gapAnswer(a *subjects.Application, cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""

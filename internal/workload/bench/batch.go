@@ -1,5 +1,8 @@
 package bench
 
+// This file has the batch, with which Failover and Tune apply one fault to many held locks, and the
+// test of whether a lock renews its leases.
+
 import (
 	"cmp"
 	"errors"
@@ -11,34 +14,55 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 )
 
-// batch is a number of locks that one client holds and another waits for. The holder acquires them one after
-// another over one renewal interval, so a single fault hits each at a different phase of its renewal.
+// A batch is a set of locks that one client, the holder, holds and another client, the waiter,
+// waits for.
+//
+// The effect of a fault depends on how long ago the lease was renewed. So the holder acquires the
+// locks one after another, spread over one renewal interval. A single fault then hits each lock at
+// a different point between two renewals, and gives as many samples as there are locks.
 type batch struct {
 	*session
+	// holder is the number of the client that holds the locks.
 	holder int
-	limit  time.Duration // for one call
-	locks  []string
-	held   []*executor.Acquisition
-	// awaited has an acquisition for each lock that was granted to the holder, and otherwise nil.
+	// limit is how long to wait for one call of a client.
+	limit time.Duration
+	// locks has the names of the locks.
+	locks []string
+	// held[i] is the holder's acquisition of locks[i].
+	held []*executor.Acquisition
+	// awaited[i] is the waiter's acquisition of locks[i]. It is nil if the holder was never granted
+	// that lock.
 	awaited []*executor.Acquisition
-	// harmed makes end replace the holder, because a library need not recover from a lost session. If the
-	// holder has crashed, restart starts it again.
-	harmed  bool
+	// harmed says that a fault may have cost the holder its locks. The method end then replaces the
+	// holder with a new client, because a library need not recover from losing its session with the
+	// server.
+	harmed bool
+	// restart starts the holder again after a crash. It is nil unless the holder has crashed.
 	restart func() error
 }
 
-// newBatch returns when the holder has n locks and the waiter is about to ask for the last. The caller must
-// call end, even after an error.
+// newBatch makes the client holder acquire n new locks, and the client waiter ask for each of them.
+// It returns when the holder has all the locks and the waiter has been told to ask for the last.
+// The caller must call the batch's end method, even after an error.
 func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, error) {
-	b := &batch{session: s, holder: holder, limit: limit, locks: make([]string, n),
-		held: make([]*executor.Acquisition, n), awaited: make([]*executor.Acquisition, n)}
+	b := &batch{
+		session: s,
+		holder:  holder,
+		limit:   limit,
+		locks:   make([]string, n),
+		held:    make([]*executor.Acquisition, n),
+		awaited: make([]*executor.Acquisition, n),
+	}
+	// Divide the renewal interval into n slots, and acquire lock i at a random time in slot i.
 	slot := s.RenewEvery / time.Duration(n)
 	s.each(n, func(i int) {
 		s.Sleep(time.Duration(i)*slot + s.Random(slot))
 		b.locks[i] = s.NewLock()
 		b.held[i] = s.Acquire(holder, b.locks[i])
 		if b.held[i].Wait(limit) {
-			// Arrive at a random phase of a poll, but not so late that it delays the fault.
+			// The waiter asks after a random delay, so that its polls are not in step with the
+			// holder's renewals. The delay ends before the last slot begins, because a longer one
+			// would hold up the caller's fault.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])
 		}
@@ -49,18 +73,21 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 	return b, s.Err()
 }
 
-// settle waits until every lock has been renewed, and the waiter has had time to see that.
+// settle waits until the holder has renewed every lock, and the waiter has had time to see the
+// renewals.
 func (b *batch) settle() { b.Sleep(b.RenewEvery + b.PollEvery) }
 
 // taken reports whether the waiter has been granted any of the locks.
 func (b *batch) taken() bool { return slices.ContainsFunc(b.awaited, (*executor.Acquisition).Granted) }
 
-// keeps reports whether the holder still has lock i, as far as both clients know.
+// keeps reports whether the holder still has lock i: the waiter has not been granted the lock, and
+// the holder believes that its lease is valid.
 func (b *batch) keeps(i int) bool {
 	return !b.awaited[i].Granted() && (b.held[i].Valid() || b.held[i].Check(b.limit))
 }
 
-// keepsAll asks the holder about every lock, and reports whether it has them all.
+// keepsAll reports whether the holder still has all its locks. Unlike keeps, it always asks the
+// holder, which may make the holder send requests and so discover a loss.
 func (b *batch) keepsAll() bool {
 	var lost atomic.Bool
 	b.each(len(b.locks), func(i int) {
@@ -71,14 +98,18 @@ func (b *batch) keepsAll() bool {
 	return !lost.Load() && !b.taken()
 }
 
-// end cancels or releases everything, and checks the history. It returns the number of overlaps.
+// end cancels or releases all acquisitions of the batch, and replaces the holder if it has crashed
+// or was harmed. It then checks the history of the locks for mutual exclusion, and records the
+// outcome in t. It returns the number of overlaps, which are times when both clients held a lock.
 func (b *batch) end(t *tally) (overlaps int, err error) {
 	b.each(len(b.locks), func(i int) {
 		if b.awaited[i] == nil {
 			return
 		}
 		if b.awaited[i].Granted() {
-			b.held[i].Check(b.limit) // to learn whether it still claims the lock
+			// Ask the old holder while the waiter has the lock. If the old holder still claims the
+			// lock, the history shows an overlap.
+			b.held[i].Check(b.limit)
 		}
 		_ = b.awaited[i].Release(b.limit)
 	})
@@ -93,22 +124,32 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// onRequest has, for the outages that cannot be triggered by a request, the same effect on that request alone.
+// onRequest lists the outages that cannot be set to begin at a request. It maps each to a fault
+// that can, and that does to a single request what the outage does to all requests.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
-// beginAtRequest begins an outage at one of the holder's next requests, which are renewals. If the holder sends
-// none for a ttl, the outage begins anyway. It returns when the outage has begun.
+// beginAtRequest starts an outage of the holder at the request that the trigger picks. The holder's
+// next requests are renewals, so the caller can time the outage relative to a renewal. If the
+// holder sends no such request within a ttl, or the trigger is not supported, the outage starts
+// without one.
+//
+// beginAtRequest returns once the outage has begun. began is the time at which it did, and end ends
+// it.
 func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
+	// plain is the outage without a trigger, and targeted is the fault that waits for the request.
+	// For an outage in onRequest, targeted hits only that request, and plain takes over from there.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
 	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
 	if targeted.Effect != outage {
-		targeted.Moment = "" // a fault of a message implies it
+		// A fault that hits a single message has a fixed moment of its own.
+		targeted.Moment = ""
 	}
 	endPlain := func() error { return nil }
 	endTargeted, err := b.Inject(targeted, func() {
-		if targeted.Effect != outage { // at once, or a retry could get through
+		// Start the real outage right here, because otherwise the holder's retry could get through.
+		if targeted.Effect != outage {
 			endPlain, plainErr = b.inject(plain, nil)
 		}
 		began = b.Now()
@@ -119,22 +160,29 @@ func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func(
 		if b.Until(b.TTL, fired.Load) && plainErr == nil {
 			return func() error { return errors.Join(endPlain(), endTargeted()) }, began, nil
 		}
+		// The trigger has not fired, or the outage could not be started. Undo the attempt.
 		_ = endTargeted()
-		if fired.Load() && plainErr == nil { // between the last two calls
+		// The trigger may have fired after Until gave up, and before endTargeted disarmed it.
+		if fired.Load() && plainErr == nil {
 			_ = endPlain()
 		}
 	}
+	// Fall back to starting the outage now.
 	end, err = b.inject(plain, nil)
 	return end, b.Now(), err
 }
 
-// leaseSpan returns a time by which a lease that is not renewed has ended, and a waiter has noticed.
+// leaseSpan returns how long it takes at most for a lease that is not renewed to end, and for a
+// polling waiter to notice.
 func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 
-// maxRounding is how many ttl a lease that is not renewed may last, if the library rounds it up.
+// maxRounding is the longest that a lease without renewals is expected to last, in multiples of the
+// ttl. A lease can outlast its ttl because some libraries round the ttl up.
 const maxRounding = 4
 
-// renews reports whether an undisturbed holder keeps a lock for longer than one lease.
+// renews reports whether the lock renews its leases. It finds out by leaving a holder undisturbed
+// for longer than one lease, and seeing whether a waiter gets the lock. Any overlap of the two is
+// recorded in t.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
@@ -142,15 +190,22 @@ func (s *session) renews(t *tally) (bool, error) {
 		return false, err
 	}
 	granted := b.held[0].Times().Granted
+	// silent reports whether the holder has sent no request since just after its grant.
 	silent := func() bool { return len(s.Requests(holder, granted+s.PollEvery/4)) == 0 }
 	s.Until(s.leaseSpan(), b.taken)
+	// A holder that keeps the lock without sending anything may just have a lease that was rounded
+	// up, so keep waiting.
 	for s.Err() == nil && !b.taken() && silent() && s.Now()-granted < maxRounding*s.TTL {
 		s.Until(s.PollEvery, b.taken)
 	}
-	// A holder that neither renews nor has a deadline cannot know that its lease has ended. No other trial
-	// leaves it undisturbed for that long, so only an earlier grant counts.
-	if b.taken() && silent() && !b.held[0].HasDeadline() && b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
-		t, s.blind = new(tally), true
+	// A holder that neither renews nor has a deadline cannot know that its lease has ended, so it
+	// overlaps with the waiter. That overlap is discarded, because no other measurement leaves such
+	// a holder alone for a whole lease. An overlap still counts if the waiter got the lock well
+	// before the lease was over.
+	if b.taken() && silent() && !b.held[0].HasDeadline() &&
+		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
+		t = new(tally)
+		s.blind = true
 	}
 	kept := !b.taken() && b.keepsAll()
 	_, err = b.end(t)

@@ -1,10 +1,7 @@
-// Package bench measures any subject of package harness: acquire latency, failover time, and the lease
-// settings that meet given needs. Its command is lockbench.
-//
-// Every benchmark is a executor.Script. So it has the clients, proxies and faults of a locksim run, works in
-// the simulator too, and has its history checked for mutual exclusion. Benchmarks print nothing. They return
-// a result even with an error: what was measured until then, marked as incomplete.
 package bench
+
+// This file has what all benchmarks share: the lock to measure (Target), the result that is being
+// built (benchmark), and the running clients (session).
 
 import (
 	"cmp"
@@ -24,28 +21,41 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// DefaultTTL is short, to save time, and the shortest that etcd grants.
+// DefaultTTL is the ttl of a Target that sets none. It is short because measuring a failover takes
+// about a ttl, and it is no shorter because etcd grants no lease under two seconds.
 const DefaultTTL = 2 * time.Second
 
-// DefaultSamples is a round number of samples that bounds a p99; see result.Distribution.
+// DefaultSamples is the default number of samples in a cell. It is a round number above 368, which
+// is the fewest samples that give a p99; see [result.Distribution].
 const DefaultSamples = 400
 
-// Target is a lock on a backend.
+// A Target is the lock to measure, with its backend and its lease settings.
 type Target struct {
+	// Subject is the lock.
 	Subject subjects.Subject
-	// Backend is the name of one of Backends, a tcp:// address, or scenario.BackendSim.
-	Backend  string
+	// Backend selects the server. It is the name of one of Backends, a tcp:// address, or
+	// scenario.BackendSim for the simulator.
+	Backend string
+	// Backends lists the kinds of server that are available.
 	Backends []backend.Kind
-	// TTL and RenewEvery are what the lock is asked for. The defaults are DefaultTTL and a third of the TTL.
-	TTL, RenewEvery time.Duration
-	// Progress, if not nil, is told of each step as it begins.
+	// TTL is the length of the lease that the lock is asked for. Zero means DefaultTTL.
+	TTL time.Duration
+	// RenewEvery is how often the lock is asked to renew its lease. Zero means a third of the ttl.
+	RenewEvery time.Duration
+	// Progress, if not nil, is called with a short description of each step as the step begins.
 	Progress func(step string)
 }
 
+// scenario returns the executor's description of a run of t with the given number of clients.
 func (t Target) scenario(clients int) scenario.Scenario {
 	return scenario.Scenario{
-		Subject: t.Subject.Name, Backend: t.Backend, Clients: clients, Seed: 1, Processes: t.Subject.Program != nil,
-		TTL: scenario.Duration(cmp.Or(t.TTL, DefaultTTL)), RenewEvery: scenario.Duration(t.RenewEvery),
+		Subject:    t.Subject.Name,
+		Backend:    t.Backend,
+		Clients:    clients,
+		Seed:       1,
+		Processes:  t.Subject.Program != nil,
+		TTL:        scenario.Duration(cmp.Or(t.TTL, DefaultTTL)),
+		RenewEvery: scenario.Duration(t.RenewEvery),
 	}.WithDefaults()
 }
 
@@ -61,7 +71,8 @@ func (t Target) Validate() error {
 	return nil
 }
 
-// name returns the name of the lock for people: for a program, what it calls itself.
+// name returns the name by which a result refers to the lock. For a subject that runs as separate
+// processes, the name is Subject.Summary, which is how the program describes itself.
 func (t Target) name() string {
 	if t.scenario(1).ImpliesProcesses() || t.Subject.Application != nil {
 		return cmp.Or(t.Subject.Summary, t.Subject.Name)
@@ -69,48 +80,63 @@ func (t Target) name() string {
 	return t.Subject.Name
 }
 
+// progress formats the description of a step and passes it to t.Progress, if that is set.
 func (t Target) progress(format string, args ...any) {
 	if t.Progress != nil {
 		t.Progress(fmt.Sprintf(format, args...))
 	}
 }
 
-// benchmark is a result in the making, and the server on which it is measured.
+// A benchmark is a result that is being filled in, together with the server on which it is
+// measured.
 type benchmark struct {
 	*result.Result
+	// lab starts the server and the clients. It keeps the server running between calls of run.
 	lab executor.Lab
 }
 
+// newBenchmark returns a benchmark with an empty result. The caller must call finish.
 func newBenchmark(kind result.Kind, t Target) *benchmark {
 	b := &benchmark{Result: result.New(kind), lab: executor.Lab{Backends: t.Backends}}
 	b.Subject = t.name()
 	return b
 }
 
-// run starts n clients and plays a script. skewed lists those whose wall clock it may offset.
+// run starts n clients of the target, and calls play to drive them. skewed lists the clients into
+// which play may inject a clock offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
-	return b.lab.Run(ctx, executor.Script{Subject: t.Subject, Scenario: t.scenario(n), Skewed: skewed, Log: world.LogTraffic, Play: func(d *executor.Driver) error {
-		b.Server = d.Server()
-		if scenario.Simulated(t.Backend) {
-			b.Server = "the simulated store"
-			b.Notef("All figures are predicted by the simulator, where a round trip takes 1 to 3ms.")
-		}
-		s := &session{Driver: d, Settings: d.Settings(), target: t, clients: n}
-		err := play(s)
-		if s.blind {
-			b.Notef("The lease is not renewed, and the adapter gives it no deadline (valid_for), so a holder cannot know when it ends.")
-		}
-		return err
-	}})
+	return b.lab.Run(ctx, executor.Script{
+		Subject:  t.Subject,
+		Scenario: t.scenario(n),
+		Skewed:   skewed,
+		Log:      world.LogTraffic,
+		Play: func(d *executor.Driver) error {
+			b.Server = d.Server()
+			if scenario.Simulated(t.Backend) {
+				b.Server = "the simulated store"
+				b.Notef("All figures are predicted by the simulator, where a round trip takes 1 to 3ms.")
+			}
+			s := &session{Driver: d, Settings: d.Settings(), target: t, clients: n}
+			err := play(s)
+			if s.blind {
+				b.Notef("The lease is not renewed, and the adapter gives it no deadline (valid_for), " +
+					"so a holder cannot know when it ends.")
+			}
+			return err
+		},
+	})
 }
 
-// finish closes the server, and returns the result. An interruption is not an error.
+// finish stops the server and returns the completed result. answer is the sentence that sums up the
+// measurements, and err is the error that ended them early, or nil. After an error the result is
+// marked as incomplete. If ctx has ended, err is dropped, because the user has asked to stop.
 func (b *benchmark) finish(ctx context.Context, err error, answer string) (*result.Result, error) {
 	b.Answer = answer
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
 		b.Failed = true
-		if b.Kind != result.Peers { // whose answer names the lock
+		// The answer of Peers already says which of its locks had two holders.
+		if b.Kind != result.Peers {
 			b.Answer = "Two clients held the lock at once. " + b.Answer
 		}
 	}
@@ -120,25 +146,33 @@ func (b *benchmark) finish(ctx context.Context, err error, answer string) (*resu
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
-		b.Answer, b.Incomplete, err = "Interrupted; the result is partial. "+b.Answer, true, nil
+		b.Answer = "Interrupted; the result is partial. " + b.Answer
+		b.Incomplete = true
+		err = nil
 	case err != nil:
-		b.Answer, b.Incomplete = "Stopped by an error; the result is partial. "+b.Answer, true
+		b.Answer = "Stopped by an error; the result is partial. " + b.Answer
+		b.Incomplete = true
 	}
 	b.Answer = strings.TrimSpace(b.Answer)
 	return b.Result, errors.Join(err, b.lab.Close())
 }
 
-// session is the clients of one script.
+// A session is a set of running clients, numbered from 0. It lasts for one call of benchmark.run.
 type session struct {
+	// Driver makes the clients' calls, injects faults and tells the time.
 	*executor.Driver
+	// Settings has the clients' TTL, renewal interval (RenewEvery) and poll interval (PollEvery).
 	subjects.Settings
-	target  Target
+	target Target
+	// clients is the number of clients.
 	clients int
-	// blind is set once the lock has been seen to have neither renewals nor a deadline.
+	// blind is set when session.renews finds that a holder cannot know when its lease ends, because
+	// the lease is not renewed and has no deadline. The result then gets a note.
 	blind bool
 }
 
-// timing marks the beginning of a measurement for t, and returns the function that marks its end.
+// timing starts a stopwatch, and returns the function that stops it. Stopping adds to t the elapsed
+// time and the part of that time in which the host stalled; see tally.overloaded.
 func (s *session) timing(t *tally) (end func()) {
 	began := s.Now()
 	return func() {
@@ -149,16 +183,20 @@ func (s *session) timing(t *tally) (end func()) {
 	}
 }
 
-// callLimit returns how long a client may take to get a lock that nobody uses, or to return from a call.
+// callLimit returns how long to wait for a client to acquire a free lock, or to return from any
+// other call, before giving up on the call.
 func (s *session) callLimit() time.Duration { return 5*s.TTL + 10*time.Second }
 
 var errNotGranted = errors.New("a free lock was not granted")
 
+// notGranted returns the error for an acquisition that was not granted within limit. The error
+// wraps errNotGranted and the client's last error, if there is one.
 func notGranted(a *executor.Acquisition, limit time.Duration) error {
 	return errors.Join(fmt.Errorf("%w within %s", errNotGranted, humanize.Duration(limit)), a.Err())
 }
 
-// cycle lets a client acquire and release a lock.
+// cycle makes a client acquire a lock and release it at once, and returns the times of both calls.
+// It waits at most limit for the grant, and as long again for the release.
 func (s *session) cycle(client int, lock string, limit time.Duration) (executor.Times, error) {
 	a := s.Acquire(client, lock)
 	granted := a.Wait(limit)
@@ -169,7 +207,8 @@ func (s *session) cycle(client int, lock string, limit time.Duration) (executor.
 	return a.Times(), cmp.Or(s.Err(), err)
 }
 
-// cycleTime returns the median time of an acquire and release of a new lock, over n cycles.
+// cycleTime returns the median time that it takes to acquire and release a new lock, over n cycles
+// by clients 0 and 1 in turn. The time is at least a microsecond, because callers divide by it.
 func (s *session) cycleTime(n int) (time.Duration, error) {
 	var took []time.Duration
 	for i := range n {
@@ -182,7 +221,7 @@ func (s *session) cycleTime(n int) (time.Duration, error) {
 	return max(time.Microsecond, time.Duration(result.Median(took))), nil
 }
 
-// each runs f for 0 to n-1, each in a task of its own, and waits for them.
+// each calls f(0) to f(n-1) concurrently, and waits until all calls have returned.
 func (s *session) each(n int, f func(i int)) {
 	joins := make([]func(), n)
 	for i := range joins {
@@ -193,7 +232,7 @@ func (s *session) each(n int, f func(i int)) {
 	}
 }
 
-// upTo returns 0 to n-1.
+// upTo returns the integers from 0 to n-1.
 func upTo(n int) []int {
 	all := make([]int, n)
 	for i := range all {

@@ -1,5 +1,8 @@
 package bench
 
+// This file measures the two cases of Acquire in which clients compete for a lock: HandOff and
+// Burst.
+
 import (
 	"slices"
 	"time"
@@ -7,12 +10,16 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 )
 
-// maxQueues is how many locks are passed around side by side, which saves time where waiters poll.
+// maxQueues is the greatest number of locks that the HandOff case passes around at the same time.
+// Using several locks saves time if waiters poll, because each hand-off then takes up to a poll
+// interval.
 const maxQueues = 8
 
-// handOffs measures the case HandOff with n clients.
+// handOffs measures the case HandOff with n clients. It adds samples to t for as long as w is open.
 func (a *acquirer) handOffs(n int, w window, t *tally) {
-	// Use no more locks than keep the server idle half of the time, if all clients poll.
+	// Use only as many locks as leave the server idle half of the time. This assumes that each of
+	// the n clients polls each lock once in a.PollEvery, and that a poll costs half as much as an
+	// acquire and release.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
 	a.each(queues, func(int) {
 		lock := a.NewLock()
@@ -21,18 +28,25 @@ func (a *acquirer) handOffs(n int, w window, t *tally) {
 	})
 }
 
-// passAround passes one lock among n clients. A client that has released it asks again only after another was
-// granted it, since otherwise a lock without a queue would go straight back to it.
+// passAround passes one lock among n clients, and adds the time of each hand-off to t. A client
+// that has released the lock asks for it again only after another client has been granted it.
+// Otherwise, a lock that does not queue its waiters would go straight back to the same client.
 func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
+	// queue[i] is the current acquisition of client i.
 	queue := make([]*executor.Acquisition, n)
 	for i := range queue {
 		queue[i] = a.Acquire(i, lock)
 	}
 	defer a.each(n, func(i int) { _ = queue[i].Release(a.limit) })
-	// next waits for a grant to a client other than the given one, and returns that client or -1.
+
+	// next waits until some client has been granted the lock, and returns that client's number, or
+	// -1 if no grant comes in time. It ignores the client given as its argument, which is the
+	// previous holder, or -1 for none.
 	next := func(not int) (i int) {
 		a.Until(a.limit, func() bool {
-			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool { return q.Granted() && (not < 0 || q != queue[not]) })
+			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool {
+				return q.Granted() && (not < 0 || q != queue[not])
+			})
 			return i >= 0
 		})
 		if i < 0 && a.Err() == nil {
@@ -40,10 +54,13 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 		}
 		return i
 	}
+
+	// Wait for the first holder, and give the other clients time to begin waiting.
 	holder := next(-1)
-	a.Sleep(min(a.PollEvery+time.Duration(n)*a.currentCycle, a.TTL/2)) // until all have arrived
+	a.Sleep(min(a.PollEvery+time.Duration(n)*a.currentCycle, a.TTL/2))
 	for holder >= 0 && a.open(w, t) {
-		// Hold until the last holder waits again, and then to a random phase of the waiters' polls.
+		// Hold the lock until the previous holder is waiting again. Then hold it for a random time
+		// more, so that releases fall evenly between the waiters' polls.
 		a.Sleep(2*a.currentCycle + a.Random(a.PollEvery))
 		old := queue[holder]
 		released := a.Go(func() { _ = old.Release(a.limit) })
@@ -54,7 +71,8 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 		if holder < 0 {
 			return
 		}
-		// A grant before the release is no hand-off: the lease had ended, or the checker will report it.
+		// A grant that came before the release is not a hand-off. Either the old lease had already
+		// ended, or there were two holders, which the check of the history will report.
 		if from, to := old.Times(), queue[holder].Times(); from.Releasing != 0 && to.Granted >= from.Releasing {
 			t.add(to.Granted - from.Releasing)
 			t.update(func() { t.piped = t.piped || to.Piped })
@@ -62,12 +80,15 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	}
 }
 
-// burstHold is how long each client of a burst holds the lock. It is not 0, so that two holders would overlap.
+// burstHold is how long each client of a burst holds the lock. It is more than 0 so that, if the
+// lock admits two holders at once, their holds overlap in the history.
 const burstHold = time.Millisecond
 
-// bursts measures the case Burst with n clients.
+// bursts measures the case Burst with n clients. It repeats the burst, and adds samples to t, for
+// as long as w is open.
 func (a *acquirer) bursts(n int, w window, t *tally) {
 	lock := a.NewLock()
+	// Use the lock once, so that the first burst does not include the cost of creating it.
 	_, _ = a.cycle(0, lock, a.limit)
 	for a.open(w, t) && t.stuck == 0 {
 		a.each(n, func(client int) {
@@ -78,7 +99,8 @@ func (a *acquirer) bursts(n int, w window, t *tally) {
 			a.addAcquire(q.Times(), t)
 			_ = q.Release(a.limit)
 		})
-		a.Sleep(2 * a.currentCycle) // until the lock is idle
+		// Let the last requests finish, so that the next burst finds the lock idle.
+		a.Sleep(2 * a.currentCycle)
 	}
 	t.check(a.session, lock)
 }

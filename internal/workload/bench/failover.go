@@ -1,5 +1,9 @@
 package bench
 
+// This file has the Failover benchmark for a lock library. One client holds a batch of locks (see
+// batch.go) and another client waits for them. The holder is made to fail, and the time until the
+// waiter gets each lock is one sample. Applications are measured in application.go.
+
 import (
 	"cmp"
 	"context"
@@ -14,38 +18,52 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// NoFailure leaves the holders alone, and counts how many lose their lock anyway: the false failovers.
+// NoFailure is a value for FailoverConfig.Failures that leaves the holder healthy. Its cell counts
+// false failovers, which are the locks that the holder loses anyway.
 const NoFailure fault.Effect = "none"
 
-// Failures lists the failures of a lock. A restart stops the server for one and a half ttl; the others hit the holder.
+// Failures lists the failures that Failover can measure for a lock library. fault.StoreRestart
+// stops the server for one and a half times the ttl. The other faults hit the holder.
 func Failures() []fault.Effect {
-	return []fault.Effect{fault.Crash, fault.Partition, fault.PartitionRequests, fault.PartitionReplies, fault.Pause, fault.StoreRestart, NoFailure}
+	return []fault.Effect{
+		fault.Crash, fault.Partition, fault.PartitionRequests, fault.PartitionReplies,
+		fault.Pause, fault.StoreRestart, NoFailure,
+	}
 }
 
-// The clients of Failover.
+// The numbers of the two clients of Failover. The holder fails, and the waiter takes over its
+// locks.
 const holder, waiter = 0, 1
 
 // FailoverConfig configures Failover. Only Target is required.
 type FailoverConfig struct {
 	Target
-	// Failures defaults to a crash and, if the backend has a network, a partition.
+	// Failures lists the ways in which the holder fails; see [Failures]. The default is a crash
+	// and, if the clients reach the backend over a network, a partition.
 	Failures []fault.Effect
-	// Faults lists the plans to measure under, one after another; see [Conditions].
+	// Faults lists sets of background faults, such as latency; see [Conditions]. Each failure is
+	// measured once under each set. The default is one measurement without background faults.
 	Faults []fault.Plan
-	// Trials is the number of failovers for each cell, by default DefaultSamples. Duration is the time after
-	// which a cell makes do with fewer, by default DefaultFailoverTTLs times the ttl.
-	Trials   int
+	// Trials is the number of failovers to time for each cell. Zero means DefaultSamples, or
+	// DefaultApplicationTrials for an application.
+	Trials int
+	// Duration is the time after which a cell ends even if it has fewer trials. Zero means
+	// DefaultFailoverTTLs times the ttl.
 	Duration time.Duration
-	// Parallel is the number of locks that the holder has when it fails. The default depends on the speed of
-	// the server.
+	// Parallel is the number of locks that the holder has when it fails. Each lock gives one trial.
+	// Zero means a number that suits the speed of the server.
 	Parallel int
 }
 
-// DefaultFailoverTTLs leaves time for the default trials: a batch takes two to three ttl.
+// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. It leaves
+// time for the default number of trials, which take at least eight batches of locks, at two to
+// three ttl for each batch.
 const DefaultFailoverTTLs = 24
 
-// Bounds of the default for FailoverConfig.Parallel. A library that renews all its locks at once has one phase
-// in each batch, so there must be several batches.
+// minParallel and maxParallel bound the default of FailoverConfig.Parallel. The maximum forces the
+// default number of trials into at least eight batches. Several batches are needed because some
+// libraries renew all their locks at once, so that all locks of one batch fail at the same point
+// between two renewals.
 const minParallel, maxParallel = 5, DefaultSamples / 8
 
 // Validate checks c without starting a server.
@@ -58,8 +76,12 @@ func (c FailoverConfig) Validate() error {
 		return fmt.Errorf("parallel %d is not between 1 and %d", c.Parallel, limit)
 	}
 	return cmp.Or(
-		known("failure", c.Failures, Failures()), distinct("failure", c.Failures),
-		validateEffort("trials", cmp.Or(c.Trials, 1), cmp.Or(c.Duration, 1)), conditions(c.Faults).validate(), c.Target.Validate())
+		known("failure", c.Failures, Failures()),
+		distinct("failure", c.Failures),
+		validateEffort("trials", cmp.Or(c.Trials, 1), cmp.Or(c.Duration, 1)),
+		conditions(c.Faults).validate(),
+		c.Target.Validate(),
+	)
 }
 
 // Failover measures the time from a holder's failure until a waiting client has the lock.
@@ -73,11 +95,17 @@ func Failover(ctx context.Context, c FailoverConfig) (*result.Result, error) {
 		return b.finish(ctx, err, gapAnswer(c.Subject.Application, b.Cells))
 	}
 	err := b.failover(ctx, c, func(f fault.Effect, faults fault.Plan) []result.Label {
-		return slices.Concat([]result.Label{{Key: result.FailureLabel, Value: string(f)}}, conditions(c.Faults).labels(faults), leaseLabels(c.Target))
+		return slices.Concat(
+			[]result.Label{{Key: result.FailureLabel, Value: string(f)}},
+			conditions(c.Faults).labels(faults),
+			leaseLabels(c.Target),
+		)
 	})
 	return b.finish(ctx, err, failoverAnswer(b.Cells))
 }
 
+// failoverAnswer returns the sentence that sums up the result. It describes the first kind of
+// failure that was measured.
 func failoverAnswer(cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
@@ -93,7 +121,8 @@ func failoverAnswer(cells []result.Cell) string {
 	}
 }
 
-// failover starts the clients, and adds a cell for each failure and condition.
+// failover starts the clients, and adds a cell for each combination of a failure and a set of
+// background faults. labels returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
 	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
@@ -108,15 +137,21 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
 				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
+				// Overlaps that newFailer has seen have no cell of their own, so the first cell
+				// reports them.
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
+				// Background faults may be so severe that the lock cannot be acquired. The cell
+				// then says so, and the other cells are still measured.
 				if errors.Is(err, errNotGranted) && len(faults) > 0 {
-					t.remark, b.Incomplete, err = "no holder gets the lock", true, nil
+					t.remark = "no holder gets the lock"
+					b.Incomplete = true
+					err = nil
 				}
 				name := result.FailoverName
 				if failure == NoFailure {
-					name = ""
+					name = "" // the cell has no times, only a count of lost locks
 				}
 				b.addCell(t, name, err != nil, labels(failure, faults)...)
 				if err != nil {
@@ -131,13 +166,17 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 	})
 }
 
-// noteIgnoredTTL adds a note if a failover without other faults is far from what the ttl explains.
+// noteIgnoredTTL adds a note to the result if the failovers in t took much more or much less time
+// than the ttl, which suggests that the lock does not use the ttl that it is given. It adds no note
+// if the background faults could explain the difference.
 func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, faults fault.Plan) {
-	if has(faults, fault.Partition, fault.PacketLoss, fault.ClockOffset) || size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
+	if has(faults, fault.Partition, fault.PacketLoss, fault.ClockOffset) ||
+		size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
 		return
 	}
 	median := time.Duration(result.Median(t.samples))
-	// A lock may be tied to a connection, and is then free as soon as its holder crashes.
+	// Only after a partition is a fast failover suspicious. A lock that is tied to a connection is
+	// rightly free as soon as a crash closes the connection.
 	tooFast := len(t.samples) > 0 && median < s.TTL/3 && failure == fault.Partition
 	tooSlow := len(t.samples) > 0 && median > 2*s.TTL
 	if t.stuck > 0 || tooFast || tooSlow {
@@ -146,14 +185,18 @@ func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, f
 	}
 }
 
-// failer measures the cells of Failover, one after another.
+// A failer measures the cells of Failover, one after another.
 type failer struct {
 	*session
-	c      FailoverConfig
+	// c is the configuration, with its defaults filled in.
+	c FailoverConfig
+	// renews reports whether the lock renews its leases.
 	renews bool
 }
 
-// newFailer fills in the defaults of c, and finds out whether the lock is renewed.
+// newFailer checks that the faults and failures of c can be injected, fills in the defaults of c,
+// and finds out whether the lock renews its leases. Any overlap of two holders that it sees is
+// recorded in t.
 func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	if err := s.supported(slices.Concat(c.Faults...)...); err != nil {
 		return nil, err
@@ -173,7 +216,9 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Trials, c.Duration, c.Parallel = cmp.Or(c.Trials, DefaultSamples), cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL), cmp.Or(c.Parallel, parallel)
+	c.Trials = cmp.Or(c.Trials, DefaultSamples)
+	c.Duration = cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL)
+	c.Parallel = cmp.Or(c.Parallel, parallel)
 	f := &failer{session: s, c: c}
 	if f.renews, err = s.renews(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
 		err = errors.New("the lock is not renewed, so it has no false failovers to count")
@@ -181,8 +226,9 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	return f, err
 }
 
-// parallel returns how many locks a batch can have without overloading the server, up to limit. In each renewal
-// interval, a lock with a waiter costs up to two uncontended cycles.
+// parallel returns how many locks a batch can have without overloading the server, but at least
+// minParallel and at most limit. It assumes that, in each renewal interval, a held lock with a
+// waiter costs the server as much as acquiring and releasing a free lock twice.
 func (s *session) parallel(limit int) (int, error) {
 	cycle, err := s.cycleTime(2 * warmUpCycles)
 	if err != nil {
@@ -191,7 +237,9 @@ func (s *session) parallel(limit int) (int, error) {
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 
-// canInject returns an error if the world cannot inject a failure. It tries those that do no harm.
+// canInject returns an error if the failure f cannot be injected with this subject and backend. It
+// finds out by starting the fault and ending it at once. A crash and a restart of the server are
+// assumed to work, because trying them would disrupt the clients.
 func (s *session) canInject(f fault.Effect) error {
 	if f == NoFailure || f == fault.Crash || f == fault.StoreRestart {
 		return nil
@@ -199,8 +247,15 @@ func (s *session) canInject(f fault.Effect) error {
 	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
+// measure takes the samples of one cell, and adds them to t. It sets up a batch of locks, makes the
+// holder fail, and repeats until there are enough samples or the time is up. faults are the
+// background faults.
+//
+// If faults has a recurring partition, the waiter's partitions do not run on a schedule of their
+// own. Setting up a batch waits out any partition, so the failure that follows would seldom meet
+// one. Instead, the waiter's partitions start anew with each failure, and successive batches fail
+// in successive parts of the partitions' period.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
-	// A batch that waits for a partition to end would seldom meet one, so the waiter's are timed by the failure.
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
 	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
@@ -214,20 +269,27 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	if failure == NoFailure {
 		return f.watch(max(f.c.Duration, PartitionPeriod*partition), limit, t)
 	}
-	w, minBatches := f.newWindow(f.c.Trials, f.c.Duration, steady), 1
+	w := f.newWindow(f.c.Trials, f.c.Duration, steady)
+	minBatches := 1
 	if partition > 0 {
-		minBatches = PartitionPeriod
+		minBatches = PartitionPeriod // one batch for each part of the period
 	}
-	batches, lost := (f.c.Trials+f.c.Parallel-1)/f.c.Parallel, 0
+	// batches is the number of batches that the trials are expected to take.
+	batches := (f.c.Trials + f.c.Parallel - 1) / f.c.Parallel
+	// lost counts the locks that the holder lost before it was made to fail.
+	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		if partition == 0 { // or the batches that a partition hits would have less weight
+		// Shrink the last batch to the trials that remain. With partitions, all batches keep the
+		// same size, so that each part of the period has the same weight.
+		if partition == 0 {
 			n = min(n, max(f.c.Trials-t.count(), minParallel))
 		}
 		b, err := f.newBatch(holder, waiter, n, limit)
 		if err == nil {
 			if f.renews {
-				// Spread the batches over the interval too, for a library that renews all its locks at once.
+				// Fail each batch at a different point in the renewal interval, because a library
+				// may renew all locks of a batch at once.
 				slot := f.RenewEvery / time.Duration(batches)
 				b.settle()
 				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
@@ -249,14 +311,15 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 			t.remark = fmt.Sprintf("%d lost before failing", lost)
 		}
 		if t.count() == 0 && i >= minBatches {
-			break // no holder lasts until its failure
+			break // the holder always loses its locks before it fails, so there is nothing to time
 		}
 	}
 	return nil
 }
 
-// fail makes the holder fail, and adds the time of each takeover. It returns how many locks the holder had
-// already lost.
+// fail injects the failure, and adds to t the time until the waiter takes over each lock. It
+// returns the number of locks that the holder had already lost before the failure, which give no
+// sample.
 func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	defer b.timing(t)()
 	kept := b.kept()
@@ -277,7 +340,9 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	}
 	b.harmed = true
 	if failure == fault.Crash {
-		b.restart, heal = heal, func() error { return nil }
+		// Ending a crash restarts the holder, which is left to batch.end.
+		b.restart = heal
+		heal = func() error { return nil }
 	}
 	return b.takeOver(kept, time.Duration(began.Load()), heal, t)
 }
@@ -289,8 +354,10 @@ func (b *batch) kept() []bool {
 	return kept
 }
 
-// takeOver adds the time from the start of a failure to the waiter's grant for each kept lock, and then heals
-// the failure. It returns the number of the other locks.
+// takeOver waits until the waiter has taken over the locks after a failure, and then calls heal to
+// end the failure. kept says which locks the holder still had just before the failure, and began is
+// when the failure began. For each kept lock, takeOver adds to t the time from began until the
+// waiter's grant. It returns the number of locks that the holder had lost before began.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))
@@ -299,7 +366,9 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 		switch at := b.awaited[i].Times().Granted; {
 		case granted && at >= began:
 			t.add(at - began)
-			// Ask the old holder now whether it still holds the lock. It may be unable to answer until the failure is healed.
+			// Ask the old holder whether it still holds the lock, so that the history shows an
+			// overlap if it does. Do not wait for the answer here, because the holder may be unable
+			// to give one until the failure has ended.
 			checks[i] = b.Go(func() { b.held[i].Check(2 * b.limit) })
 		case granted || !kept[i]:
 			notKept.Add(1)
@@ -316,21 +385,28 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 	return int(notKept.Load()), err
 }
 
-// watch counts the false failovers of healthy holders.
+// watch measures the cell of NoFailure. It leaves a healthy holder with a batch of locks for the
+// time span, and adds to t the number of locks lost per hour of holding, with a confidence
+// interval. limit is how long to wait for one call of a client.
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {
-		began, end := f.Now(), f.timing(t)
+		began := f.Now()
+		end := f.timing(t)
 		b.harmed = true
 		f.Sleep(span)
 		end()
+
+		// Count the lost locks, and add up for how long each lock was held.
 		var lost int64
 		var held time.Duration
 		for i, kept := range b.kept() {
-			// After an interruption the holder cannot be asked, and only a takeover shows a loss.
 			until := f.Now()
+			// A lock is lost if the waiter got it, or if the holder no longer claims it. If the run
+			// has been interrupted, the holder cannot be asked, so only the waiter's grant counts.
 			if b.awaited[i].Granted() || !kept && f.Err() == nil {
-				lost, until = lost+1, cmp.Or(b.awaited[i].Times().Granted, until)
+				lost++
+				until = cmp.Or(b.awaited[i].Times().Granted, until)
 			}
 			held += max(0, until-began)
 		}
@@ -340,7 +416,8 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 			Name: result.FalseFailoversName, Unit: "1/h", Value: float64(lost) / hours, Low: low / hours,
 			High: high / hours, Better: result.LowerIsBetter,
 		})
-		t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel, humanize.Duration((f.Now() - began).Round(100*time.Millisecond)))
+		t.remark = fmt.Sprintf("%d of %d lost in %s", lost, f.c.Parallel,
+			humanize.Duration((f.Now() - began).Round(100*time.Millisecond)))
 	}
 	_, endErr := b.end(t)
 	return cmp.Or(f.Err(), err, endErr)

@@ -1,5 +1,9 @@
 package bench
 
+// This file has the conditions, which are the background faults under which a lock can be measured,
+// such as latency or recurring partitions. It validates them, turns them into labels, and applies
+// them to the clients.
+
 import (
 	"cmp"
 	"errors"
@@ -12,28 +16,34 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// PartitionPeriod is the period of a fault that recurs, in units of its Duration. A fifth of the time is enough
-// to show in a p99, and leaves the p50 alone.
+// PartitionPeriod is the time from the start of one recurring partition to the start of the next,
+// in multiples of the partition's Duration. A client is thus cut off for a fifth of the time, which
+// is enough to show in the p99 of a measurement and too little to dominate the p50.
 const PartitionPeriod = 5
 
-// Limits of faults, beyond which a measurement would never end.
+// The largest faults that are accepted. With larger ones, a measurement would hardly ever end.
 const (
-	maxLossPerMille = 500
-	maxDelay        = time.Hour
+	maxLossPerMille = 500       // lost packets in a thousand
+	maxDelay        = time.Hour // for latency, jitter and the length of a partition
 )
 
-// Conditions lists the effects under which a lock can be measured. A fault.Plan of them applies to every
-// client, so its targets and triggers are not used.
+// Conditions lists the kinds of fault under which a lock can be measured. The benchmarks take these
+// faults as a fault.Plan, and apply each fault to every client. They ignore the fault's target and
+// trigger.
 //
-//   - A partition cuts each client off for its Duration, once in every PartitionPeriod times as long, at a random
-//     phase. The other faults last for the whole measurement.
-//   - A clock offset is that between the clients. Holders, and other clients with an even index, are behind the
-//     server by half of it, and the others are ahead by half.
+//   - A partition recurs. It cuts a client off for its Duration, once in every PartitionPeriod
+//     times that Duration. Each client's partitions begin at a random time. All other faults last
+//     for the whole measurement.
+//   - The amount of a clock offset is the difference between the clients' wall clocks. Clients with
+//     an even number, such as the holder in Failover, are behind the server by half of the amount.
+//     The other clients are ahead by half.
 func Conditions() []fault.Effect {
 	return []fault.Effect{fault.Latency, fault.Jitter, fault.PacketLoss, fault.Partition, fault.ClockOffset}
 }
 
-// size returns the amount or the duration of the fault in p that has an effect, or 0. That of a packet loss is no time.
+// size returns the size of the fault in p that has the effect e, or 0 if p has no such fault. The
+// size is the fault's Amount or, for a partition, its Duration. For a packet loss, the value is not
+// a time, but the number of lost packets in a thousand.
 func size(p fault.Plan, e fault.Effect) time.Duration {
 	for _, f := range p {
 		if f.Effect == e {
@@ -48,7 +58,8 @@ func has(p fault.Plan, effects ...fault.Effect) bool {
 	return slices.ContainsFunc(p, func(f fault.Fault) bool { return slices.Contains(effects, f.Effect) })
 }
 
-// split separates the faults that last from those that recur.
+// split separates the faults of p that last for a whole measurement from the partitions, which
+// recur.
 func split(p fault.Plan) (steady, recurring fault.Plan) {
 	for _, f := range p {
 		if f.Duration > 0 {
@@ -65,9 +76,12 @@ func clockSkew(d time.Duration) fault.Plan {
 	return fault.Plan{{Effect: fault.ClockOffset, Amount: int64(d)}}
 }
 
-// conditions is a list of plans, each of which is measured in turn.
+// conditions is a list of sets of background faults. A benchmark repeats its measurement under each
+// set.
 type conditions []fault.Plan
 
+// validate returns an error if c has the same set twice, or a fault that is not among the
+// [Conditions], is malformed or is too large.
 func (c conditions) validate() error {
 	for i, p := range c {
 		if slices.ContainsFunc(c[:i], func(other fault.Plan) bool { return slices.Equal(p, other) }) {
@@ -79,7 +93,8 @@ func (c conditions) validate() error {
 				return err
 			case (f.Effect == fault.Partition) != (f.Duration > 0):
 				return fmt.Errorf("fault %q: a partition needs a duration, and no other fault takes one", f)
-			case f.Effect == fault.PacketLoss && f.Amount > maxLossPerMille, f.Effect != fault.ClockOffset && size(p, f.Effect) > maxDelay:
+			case f.Effect == fault.PacketLoss && f.Amount > maxLossPerMille,
+				f.Effect != fault.ClockOffset && size(p, f.Effect) > maxDelay:
 				return fmt.Errorf("fault %q: the limits are a time of 1h and a loss of 50%%", f)
 			}
 		}
@@ -87,6 +102,8 @@ func (c conditions) validate() error {
 	return nil
 }
 
+// orNone returns c or, if c is empty, a list with one empty set, so that the lock is measured once
+// without faults.
 func (c conditions) orNone() conditions {
 	if len(c) == 0 {
 		return conditions{nil}
@@ -94,7 +111,9 @@ func (c conditions) orNone() conditions {
 	return c
 }
 
-// labels returns the sizes in p of the effects that any of the conditions has.
+// labels returns the labels of a cell that is measured under p, which is one of the sets in c.
+// There is a label for each effect that occurs anywhere in c, with a size of 0 if p lacks the
+// effect, so that all cells of a result have the same keys.
 func (c conditions) labels(p fault.Plan) (labels []result.Label) {
 	for _, e := range Conditions() {
 		if has(slices.Concat(c...), e) {
@@ -105,7 +124,8 @@ func (c conditions) labels(p fault.Plan) (labels []result.Label) {
 	return labels
 }
 
-// skewed returns which of n clients need a settable wall clock.
+// skewed returns the clients, out of n, whose wall clocks must be adjustable: all of them if c has
+// a clock offset, and otherwise none.
 func (c conditions) skewed(n int) []int {
 	if has(slices.Concat(c...), fault.ClockOffset) {
 		return upTo(n)
@@ -113,7 +133,7 @@ func (c conditions) skewed(n int) []int {
 	return nil
 }
 
-// inject is like Driver.Inject, with the name of the effect in its error.
+// inject is like Driver.Inject, but adds the name of the effect to an error.
 func (s *session) inject(f fault.Fault, fired func()) (end func() error, err error) {
 	end, err = s.Inject(f, fired)
 	if err != nil {
@@ -122,19 +142,21 @@ func (s *session) inject(f fault.Fault, fired func()) (end func() error, err err
 	return end, err
 }
 
-// supported tries the faults, so that nothing is measured in vain.
+// supported returns an error if one of the faults cannot be injected. It starts each fault and ends
+// it at once. Benchmarks call it first, so that they do not fail after minutes of measuring.
 func (s *session) supported(faults ...fault.Fault) error {
 	for _, f := range faults {
 		end, err := s.inject(f, nil)
 		if err != nil {
 			return err
 		}
-		_ = end() // only a fault of the server can fail to end
+		_ = end() // ending can fail only for a fault of the server, and these are faults of clients
 	}
 	return nil
 }
 
-// disturb applies p to the given clients, or to all if there are none, until end is called.
+// disturb applies the background faults p to the given clients, or to all clients if none are
+// given. The faults last until end is called.
 func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) {
 	if len(clients) == 0 {
 		clients = upTo(s.clients)
@@ -159,10 +181,13 @@ func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) 
 	return end, nil
 }
 
-// apply gives the target of f its share of one of the [Conditions].
+// apply starts one background fault for the client f.Target, as [Conditions] describes. The fault
+// lasts until end is called.
 func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	switch {
-	case f.Duration > 0: // the phase lets a whole partition fall into the first period
+	case f.Duration > 0:
+		// Start at a random point between two partitions. A measurement that lasts for one
+		// period then includes one whole partition.
 		return s.flap(f, f.Duration+s.Random((PartitionPeriod-1)*f.Duration)), nil
 	case f.Effect == fault.ClockOffset && f.Target%2 == 0:
 		f.Amount /= -2
@@ -172,21 +197,27 @@ func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	return s.inject(f, nil)
 }
 
-// flap injects f periodically, until stop is called. It begins at a phase of the period, which
-// starts with the fault.
+// flap injects f again and again until stop is called. Each period has the fault for f.Duration,
+// followed by a gap that makes the period PartitionPeriod times as long.
+//
+// phase is how far into a period flap begins. For example, with a Duration of 1s, a phase of 0.25s
+// starts the fault at once for the remaining 0.75s, and a phase of 3s starts it after 2s.
 func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {
 	length := f.Duration
 	var stopped atomic.Bool
+	// wait sleeps for d, and reports whether to go on.
 	wait := func(d time.Duration) bool { return !s.Until(d, stopped.Load) && s.Err() == nil }
 	join := s.Go(func() {
-		gap, left := PartitionPeriod*length-phase, length
+		gap := PartitionPeriod*length - phase // the time until the next fault begins
+		left := length                        // how long the next fault lasts
 		if phase < length {
-			gap, left = 0, length-phase
+			gap = 0
+			left = length - phase
 		}
 		for ; wait(gap); gap, left = (PartitionPeriod-1)*length, length {
 			heal, err := s.Inject(f, nil)
 			if err != nil {
-				return // ruled out by session.supported
+				return // not expected, because session.supported has tried the fault
 			}
 			wait(left)
 			_ = heal()

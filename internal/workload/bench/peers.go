@@ -1,5 +1,8 @@
 package bench
 
+// This file has the Peers benchmark, which compares several locks. It runs parts of Acquire and
+// Failover for each lock, and then compares each lock's medians with those of the first lock.
+
 import (
 	"cmp"
 	"context"
@@ -17,34 +20,44 @@ import (
 
 // PeersConfig configures Peers. Target and Peers are required.
 type PeersConfig struct {
-	// Target is the lock that the peers are compared with. They get its backend and settings.
+	// Target is the lock that the peers are compared with. The peers use its backend and its lease
+	// settings.
 	Target
+	// Peers lists the other locks.
 	Peers []subjects.Subject
-	// Clients is the number of clients for HandOff and Burst, by default DefaultClients.
+	// Clients is the number of clients for HandOff and Burst. Zero means DefaultClients.
 	Clients int
-	Faults  fault.Plan // see Conditions
-	// Rounds is how often each lock has its turn, by default DefaultRounds.
+	// Faults has the background faults under which all locks are measured; see [Conditions].
+	Faults fault.Plan
+	// Rounds is the number of rounds. In one round, each lock has one turn at being measured. Zero
+	// means DefaultRounds.
 	Rounds int
 }
 
 const (
-	// DefaultRounds is the least number in which each lock is measured both early and late.
+	// DefaultRounds is the default of PeersConfig.Rounds. Every second round takes the locks in
+	// reverse order, so two rounds are the fewest that favor no lock by its position.
 	DefaultRounds = 2
-	// In each round, each case takes roundSamples or ends after roundDuration.
-	roundSamples  = 100
+	// roundSamples is the number of samples that a lock takes for each case in one round.
+	roundSamples = 100
+	// roundDuration is the time after which a case ends even if it has fewer than roundSamples.
 	roundDuration = 2 * time.Second
-	// roundFailovers is the number of failovers for each round. They are measured last, in batches of half that.
+	// roundFailovers is the number of failovers that each round adds for a lock. The failovers are
+	// all measured after the last round, with half this number of locks failing at a time.
 	roundFailovers = 30
 )
 
 const (
-	// minDifference is the least ratio of two medians that counts as a difference. Their confidence intervals must
-	// be disjoint too, but do not cover a drift between turns.
+	// minDifference is the ratio that two medians must exceed for one lock to be called faster.
+	// Disjoint confidence intervals are required too, but are not enough, because they do not
+	// account for a change in the host's speed between the locks' turns.
 	minDifference = 1.1
-	// maxAlike is the greatest ratio that the confidence intervals may allow if two medians are called alike.
+	// maxAlike limits the uncertainty with which two locks may be called about the same. Even at
+	// the far ends of their confidence intervals, the ratio of their medians must not exceed it.
 	maxAlike = 1.25
 )
 
+// targets returns c.Target, followed by a copy of it for each peer, with the peer as its subject.
 func (c PeersConfig) targets() []Target {
 	all := []Target{c.Target}
 	for _, c.Subject = range c.Peers {
@@ -53,10 +66,15 @@ func (c PeersConfig) targets() []Target {
 	return all
 }
 
+// acquireConfig returns what is measured in one turn of the lock t.
 func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
 	return AcquireConfig{
-		Target: t, Cases: []Case{Uncontended, HandOff, Burst}, Clients: []int{cmp.Or(c.Clients, DefaultClients)}, Faults: []fault.Plan{c.Faults},
-		Samples: roundSamples, Duration: roundDuration,
+		Target:   t,
+		Cases:    []Case{Uncontended, HandOff, Burst},
+		Clients:  []int{cmp.Or(c.Clients, DefaultClients)},
+		Faults:   []fault.Plan{c.Faults},
+		Samples:  roundSamples,
+		Duration: roundDuration,
 	}
 }
 
@@ -79,19 +97,25 @@ func (c PeersConfig) Validate() error {
 	return distinct("subject", names)
 }
 
-// Peers compares locks on one server with the same settings. They take turns, forth and back, so that a drift
-// in the speed of the host affects all alike.
+// Peers compares locks on one server with the same settings. The locks take turns in alternating
+// order, such as A B C, C B A, so that a gradual change in the speed of the host affects all of
+// them alike.
 func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	b, targets, rounds := newBenchmark(result.Peers, c.Target), c.targets(), cmp.Or(c.Rounds, DefaultRounds)
+	b := newBenchmark(result.Peers, c.Target)
+	targets := c.targets()
+	rounds := cmp.Or(c.Rounds, DefaultRounds)
 	names := peerNames(targets)
 	labels := func(i int, name string) []result.Label {
 		return slices.Concat(
 			[]result.Label{{Key: result.CaseLabel, Value: name}, {Key: result.SubjectLabel, Value: names[i]}},
 			conditions{c.Faults}.labels(c.Faults), leaseLabels(c.Target))
 	}
+
+	// Measure the acquires in turns. There is one tally for each case and lock, ordered by case,
+	// and it collects the samples of all rounds.
 	rows := c.acquireConfig(c.Target).rows()
 	tallies := make([]tally, len(rows)*len(targets))
 	var err error
@@ -101,21 +125,32 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			i = len(targets) - 1 - i
 		}
 		t := targets[i]
-		t.Progress = func(step string) { c.progress("round %d of %d, %s: %s", turn/len(targets)+1, rounds, names[i], step) }
+		t.Progress = func(step string) {
+			c.progress("round %d of %d, %s: %s", turn/len(targets)+1, rounds, names[i], step)
+		}
 		err = b.acquire(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
 			return measure(&tallies[slices.Index(c.acquireConfig(t).Cases, r.Case)*len(targets)+i])
 		})
 	}
 	for k := range tallies {
 		r := rows[k/len(targets)]
+		// Drop the extra metrics, such as the count of requests, because each round has added its
+		// own copy.
 		tallies[k].metrics = nil
 		b.addCell(&tallies[k], r.distribution(), err != nil, labels(k%len(targets), string(r.Case))...)
 	}
+
+	// Measure the failovers, one lock after another.
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := targets[i]
 		t.Progress = func(step string) { c.progress("failover, %s: %s", names[i], step) }
-		f := FailoverConfig{Target: t, Failures: []fault.Effect{fault.Crash}, Faults: []fault.Plan{c.Faults},
-			Trials: rounds * roundFailovers, Parallel: roundFailovers / 2}
+		f := FailoverConfig{
+			Target:   t,
+			Failures: []fault.Effect{fault.Crash},
+			Faults:   []fault.Plan{c.Faults},
+			Trials:   rounds * roundFailovers,
+			Parallel: roundFailovers / 2,
+		}
 		err = b.failover(ctx, f, func(fault.Effect, fault.Plan) []result.Label { return labels(i, result.FailoverName) })
 	}
 	b.Notef("Hand-off and burst have %d clients. Failover is after a crash.", rows[len(rows)-1].clients)
@@ -127,7 +162,8 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	return b.finish(ctx, err, compare(b.Cells, names))
 }
 
-// peerNames returns a short, distinct name for each target.
+// peerNames returns a short name for each target. If two short names would be the same, it returns
+// the subjects' full names instead.
 func peerNames(targets []Target) []string {
 	var names []string
 	for _, t := range targets {
@@ -145,14 +181,19 @@ func peerNames(targets []Target) []string {
 	return names
 }
 
-// compare adds each peer's ratio to the first lock to its cells, and returns who is faster where.
+// compare compares the cells of each peer with the cells of the first lock, names[0], and records
+// the outcome in the peer's cells. It returns sentences that say in which cases each peer is faster
+// or slower. A lock that had two holders at once gets a sentence about that instead, which comes
+// first.
 func compare(cells []result.Cell, names []string) string {
 	var sentences []string
 	for _, name := range names {
-		var broken []string
-		cases := map[string][]string{} // by verdict
+		var broken []string            // the cases in which this lock had two holders
+		cases := map[string][]string{} // the other cases, keyed by a verdict such as result.Faster
 		for i := range cells {
-			c, which := &cells[i], cells[i].Label(result.CaseLabel)
+			c := &cells[i]
+			which := c.Label(result.CaseLabel)
+			// first is the index of the first lock's cell for the same case, or -1.
 			first := slices.IndexFunc(cells, func(other result.Cell) bool {
 				return other.Label(result.CaseLabel) == which && other.Label(result.SubjectLabel) == names[0]
 			})
@@ -183,7 +224,9 @@ func compare(cells []result.Cell, names []string) string {
 	return strings.Join(sentences, " ")
 }
 
-// compareCell adds the ratio of the two medians to c, and returns how c compares, or "" if a median is missing.
+// compareCell compares the median of c with the median of reference, and returns a verdict such as
+// result.Faster. It adds the ratio of the medians to c as a metric, and makes the verdict c's
+// remark unless c has one. It returns "" if either cell has no median.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := c.Distribution().Quantile(0.5)
 	r, refOK := reference.Distribution().Quantile(0.5)
@@ -199,7 +242,8 @@ func compareCell(c *result.Cell, reference result.Cell) string {
 	differs := max(ratio, 1/ratio) > minDifference
 	verdict := result.Noisy
 	switch {
-	case q.High == 0 || r.High == 0: // too few samples for an interval
+	case q.High == 0 || r.High == 0:
+		// One of the medians has too few samples for a confidence interval.
 	case differs && q.High < r.Low:
 		verdict = result.Faster
 	case differs && q.Low > r.High:
@@ -211,7 +255,7 @@ func compareCell(c *result.Cell, reference result.Cell) string {
 	return verdict
 }
 
-// list joins words as in a sentence.
+// list joins words as in a sentence: "a, b and c". There must be at least one word.
 func list(words []string) string {
 	last := len(words) - 1
 	if last == 0 {

@@ -1,5 +1,13 @@
 package bench
 
+// This file measures one lease setting, which is a ttl and a renewal interval, for Tune (see
+// tune.go). It finds how long a failover takes, how long an outage a holder survives, how much
+// clock skew the lock tolerates, and how many requests the lock sends.
+//
+// The measurement proceeds in rounds. A round runs several experiments, called trials, at the same
+// time, each on a batch of locks (see batch.go). The outcomes of one round decide which lengths of
+// outage and which skew the next round tries.
+
 import (
 	"cmp"
 	"errors"
@@ -10,39 +18,57 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// outages are the ways in which a holder loses touch with the server for a while. It must survive them.
+// outages lists the ways in which a holder can lose touch with the server for a while: its messages
+// are held back, they are dropped, its connections are reset, or its process is paused. A holder
+// survives an outage if it still has its locks afterwards.
 var outages = [...]fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, fault.Pause}
 
-// setting is a lease setting, and what it gives.
+// A setting is a ttl and a renewal interval, together with what has been measured with them.
 type setting struct {
+	// ttl and renew are the ttl and the renewal interval that the lock is asked to use.
 	ttl, renew time.Duration
-	uses       []Use
-	// failover and survives are the figures of the advice. They include the margin, hold for all uses and outages,
-	// and are negative if they are unknown.
-	failover, survives time.Duration
-	// partial is set if the measurement was cut short.
+	// uses lists the ways to run the lock with this setting; see TuneConfig.Uses.
+	uses []Use
+
+	// failover is the failover time that the advice states: the slowest measured failover plus the
+	// safety margin (marginPercent). It is negative if it is unknown.
+	failover time.Duration
+	// survives is the length of outage that the advice says a holder survives. It holds for every
+	// kind of outage that was tried and for every use, and has the safety margin taken off. It is
+	// negative if it is unknown.
+	survives time.Duration
+
+	// partial reports that an error or an interruption cut the measurement short.
 	partial bool
-	// renews reports whether the lock is renewed, and renewedEvery how often the holder was seen to send
-	// requests, or 0.
-	renews       bool
+	// renews reports whether the lock renews its leases.
+	renews bool
+	// renewedEvery is the interval at which an undisturbed holder was seen to send requests, or 0
+	// if it sent too few to tell.
 	renewedEvery time.Duration
-	// parallel is the number of failovers in a round.
-	parallel  int
+	// parallel is the number of locks in a failover trial. Each lock gives one sample.
+	parallel int
+	// failovers has the measured failover times.
 	failovers tally
-	// outages has the longest outage of each kind that cost a holder no lock, and skew the greatest harmless skew.
+	// outages has one search for each kind of outage, in the order of the package variable outages.
+	// Each looks for the longest outage of its kind that a holder survives.
 	outages [len(outages)]search
-	skew    search
-	// requests is the rate per hour, of a holder and one waiter; 0 if the lock sends none.
+	// skew is the search for the greatest harmless difference between the clients' wall clocks.
+	skew search
+	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// silent reports that the holder sent at most one request in two ttl.
+	// silent reports that the holder sent at most one request while countRequests watched it.
+	// countRequests watches a lock that renews its leases for twice the ttl.
 	silent bool
-	// undisturbed has the checks of the trials without a fault, and the stalls of the host.
+	// undisturbed records whether mutual exclusion held in the trials that inject no fault. It also
+	// records for how long the host stalled during all rounds.
 	undisturbed tally
 }
 
+// partition returns the search for outages of the kind fault.Partition.
 func (s *setting) partition() *search { return &s.outages[1] }
 
-// slowest returns the slowest failover, or -1 if there was none or one did not end.
+// slowest returns the time of the slowest failover. It returns -1 if no failover was measured, or
+// if a waiter never got its lock.
 func (s *setting) slowest() time.Duration {
 	if len(s.failovers.samples) == 0 || s.failovers.stuck > 0 {
 		return -1
@@ -50,7 +76,7 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// reserve returns the greatest Reserve of the uses.
+// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses.
 func (s *setting) reserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
@@ -58,7 +84,7 @@ func (s *setting) reserve() (d time.Duration) {
 	return d
 }
 
-// outagesWhere returns the names of the outages whose search satisfies f.
+// outagesWhere returns the names of the kinds of outage whose search satisfies f.
 func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	for i, o := range outages {
 		if f(&s.outages[i]) {
@@ -68,9 +94,11 @@ func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	return names
 }
 
-// setFigures derives failover and survives from the measurements.
+// setFigures computes s.failover and s.survives from the measurements. The kind of outage that the
+// holder survives worst decides s.survives.
 func (s *setting) setFigures() {
-	s.failover, s.survives = withMargin(s.slowest()), -1
+	s.failover = withMargin(s.slowest())
+	s.survives = -1
 	for i := range s.outages {
 		passed := s.outages[i].passed()
 		d := withoutMargin(max(0, passed-s.reserve()))
@@ -80,15 +108,24 @@ func (s *setting) setFigures() {
 	}
 }
 
-// search finds the size of a fault at which a lock begins to fail.
+// A search looks for the size at which a fault begins to harm a lock. The size is the length of an
+// outage or the amount of clock skew. Each round narrows the range between the greatest harmless
+// size and the least harmful size.
 type search struct {
-	passes  []time.Duration // the sizes that did no harm
-	failed  time.Duration   // the least size that did, or 0
-	skipped error           // why the fault cannot be injected
+	// passes lists the sizes that did no harm.
+	passes []time.Duration
+	// failed is the least size that did harm, or 0 if no size has done harm.
+	failed time.Duration
+	// skipped is the reason why the fault cannot be injected, or nil if it can.
+	skipped error
+	// tally records whether mutual exclusion held in the search's trials. Its mutex also guards
+	// the fields above while trials run.
 	tally
 }
 
-// passed returns the greatest harmless size below the least harmful one, or -1 if no size was tried.
+// passed returns the greatest size that did no harm. It ignores sizes from s.failed up, because
+// they passed only by luck. It returns 0 if the least size that was tried did harm, and -1 if no
+// size was tried.
 func (s *search) passed() time.Duration {
 	greatest := time.Duration(-1)
 	if s.failed > 0 {
@@ -102,8 +139,11 @@ func (s *search) passed() time.Duration {
 	return greatest
 }
 
-// next returns n sizes that divide the open range, which ends at limit. If need is in that range, it replaces the
-// nearest of them.
+// next returns n sizes to try next. They evenly divide the range from the greatest harmless size to
+// the least harmful size, or to limit if no size has done harm yet.
+//
+// need is the size that the user requires the lock to tolerate, or 0. If need lies within the
+// range, it replaces the nearest of the n sizes, so that the requirement is tested directly.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
 	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
 	step := (high - low) / time.Duration(n+1)
@@ -117,20 +157,27 @@ func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) 
 	return sizes
 }
 
-// trial is one experiment of a round. The caller ends the batch that run returns, if any, and checks it for tally.
+// A trial is one experiment in a round; see session.runRound.
 type trial struct {
+	// tally receives the outcome of checking the history of the batch that run returns. It may be
+	// nil if run returns no batch.
 	tally *tally
-	run   func() (*batch, error)
+	// run performs the experiment. If it returns a batch, the caller must end the batch, even after
+	// an error.
+	run func() (*batch, error)
 }
 
-// trial returns a trial that tries one size, and records the outcome.
+// trial returns a trial that calls try, which must inject a fault of the given size, and records in
+// s whether the fault was harmless. If the fault is not supported, the trial sets s.skipped and
+// returns no error.
 func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, err error)) trial {
 	return trial{&s.tally, func() (*batch, error) {
 		b, harmless, err := try()
 		s.update(func() {
 			switch {
 			case errors.Is(err, errors.ErrUnsupported):
-				s.skipped, err = err, nil
+				s.skipped = err
+				err = nil
 			case err != nil:
 			case harmless:
 				s.passes = append(s.passes, size)
@@ -142,41 +189,68 @@ func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, 
 	}}
 }
 
-// The clients that measure a setting. The trials of a round run concurrently, so each has its own holder.
+// The numbers of the clients that measure a setting. Each trial of a round has its own holder,
+// because the trials run at the same time and a fault affects all locks of a client.
 const (
-	skewHolder, skewWaiter       = 0, 1
+	// skewHolder and skewWaiter are the clients of skewTrial, which offsets their wall clocks.
+	skewHolder, skewWaiter = 0, 1
+	// requestHolder and requestWaiter are the clients whose requests countRequests counts.
 	requestHolder, requestWaiter = 2, 3
-	failoverHolder, commonWaiter = 4, 5
-	cutOffHolder, outageHolders  = 6, 7
-	settingClients               = outageHolders + len(outages)*searchWidth
+	// failoverHolder is the holder that fails in powerLoss.
+	failoverHolder = 4
+	// commonWaiter is the waiter in powerLoss, cutOff and survival. They can share it because they
+	// inject no fault into the waiter.
+	commonWaiter = 5
+	// cutOffHolder is the holder that cutOff partitions from the server.
+	cutOffHolder = 6
+	// outageHolders is the first of the holders for survival. There are searchWidth of them for
+	// each kind of outage.
+	outageHolders = 7
+	// settingClients is the total number of clients.
+	settingClients = outageHolders + len(outages)*searchWidth
 )
 
 const (
-	// A search tries searchWidth lengths in each of searchRounds, which finds a length to a 27th of the ttl. Each
-	// length takes a process, and many JVMs cannot start at once on a small host.
-	searchWidth, searchRounds = 2, 3
-	// survivalLocks is the number of locks that must all survive. One is at the worst phase; the others are at
-	// different ones, in case the library's backoff makes another phase worse.
+	// searchWidth is the number of lengths that one round tries for each kind of outage. It is
+	// small because each length needs a holder process of its own, and a small host cannot start
+	// many JVMs at once.
+	searchWidth = 2
+	// searchRounds is the number of rounds that try outages. Each round narrows the range to a
+	// third, so three rounds find the longest survivable outage to within a 27th of the ttl.
+	searchRounds = 3
+	// survivalLocks is the number of locks that a holder must all keep to survive an outage. The
+	// outage begins just as one lock is renewed, which is normally the worst moment. The other
+	// locks are hit at other points between their renewals, in case the library's retry delays make
+	// one of those points worse.
 	survivalLocks = 4
-	// maxSkewTTLs is the greatest clock skew that is tried. A lock that trusts wall clocks breaks below two ttl.
+	// maxSkewTTLs is the greatest clock skew that is tried, in multiples of the ttl. It is ample,
+	// because a lock that trusts wall clocks breaks at a skew of less than twice the ttl.
 	maxSkewTTLs = 4
-	// skewRounds finds the skew that breaks a lock to an eighth of the ttl.
+	// skewRounds is the number of rounds if the lock breaks under the greatest skew. Each round
+	// after the first halves the range, which finds the skew that breaks the lock to within an
+	// eighth of the ttl.
 	skewRounds = 6
 )
 
-// prepare finds out which trials are possible. known is an earlier measurement of the lock, or nil.
+// prepare finds out what the trials of set depend on: how many locks the server can handle, whether
+// clock skew can be injected, and whether the lock renews its leases. known is another setting that
+// has been measured for the same lock, or nil. If there is one, prepare skips the tests whose
+// outcome does not depend on the setting.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
 		return err
 	}
-	set.parallel = max(parallel/2, minParallel) // the other trials need the rest
+	// Give the failover trial half of the server's capacity, and leave the rest to the other
+	// trials.
+	set.parallel = max(parallel/2, minParallel)
 	set.skew.skipped = s.supported(clockSkew(s.TTL)...)
 	if known != nil {
 		set.renews = known.renews
 		return nil
 	}
-	// No other trial lets clients contend for a free lock.
+	// Check that the lock excludes clients that race for it while it is free. None of the trials
+	// would notice if it did not, because their waiters ask only for locks that are held.
 	const clients, samples = 4, 200
 	a := &acquirer{session: s, limit: s.callLimit()}
 	a.bursts(clients, s.newWindow(samples, s.TTL, nil), &set.undisturbed)
@@ -184,7 +258,8 @@ func (s *session) prepare(set, known *setting) error {
 	return err
 }
 
-// searchTrials returns the trials of one round. need is a length of an outage that should be among those tried.
+// searchTrials returns the trials of the given round, which counts from 0. need is the length of
+// outage that the user requires a holder to survive, or 0; see search.next.
 func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
 		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.next(searchWidth, s.TTL, need) })
@@ -194,9 +269,12 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 		}
 	}
 	if round == 0 && set.renews && s.canInject(fault.Partition) == nil {
-		// The search stays below the ttl, but a holder that stops too late overlaps only after it.
+		// The outages above are all shorter than the ttl. A holder that gives up its lock too late
+		// overlaps with the next holder only in a longer outage, so try one of those too.
 		trials = append(trials, trial{&set.partition().tally, s.cutOff})
 	}
+	// The first round tries the greatest skew. If the lock breaks, later rounds bisect the range
+	// below it.
 	skew := maxSkewTTLs * s.TTL
 	if set.skew.failed > 0 {
 		skew = set.skew.next(1, 0, 0)[0]
@@ -207,7 +285,10 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	return trials
 }
 
-// outageTrials returns a trial for each kind of outage and each of its lengths, of which there are searchWidth.
+// outageTrials returns a trial for each kind of outage and each length that the function lengths
+// returns for that kind's search. lengths must return at most searchWidth values, because there are
+// only that many holders. There are no trials for a lock that is not renewed, or for a kind of
+// outage that cannot be injected.
 func (s *session) outageTrials(set *setting, lengths func(*search) []time.Duration) (trials []trial) {
 	for i, o := range outages {
 		x := &set.outages[i]
@@ -222,20 +303,26 @@ func (s *session) outageTrials(set *setting, lengths func(*search) []time.Durati
 	return trials
 }
 
+// failoverTrial returns the trial that measures failover times in the given round.
 func (s *session) failoverTrial(set *setting, round int) trial {
-	// A renewal is one write, or the third request after a conflict and a read.
+	// The holder should fail just after a renewal, but which request completes a renewal depends on
+	// the lock. It is either the first request, a plain write, or the third, after a write that
+	// conflicts and a read. So the rounds alternate between the two.
 	nth := 1 + 2*(round%2)
 	return trial{&set.failovers, func() (*batch, error) {
 		return s.powerLoss(set.renews, set.parallel, nth, &set.failovers)
 	}}
 }
 
-// runRound runs trials concurrently. It replaces holders only when all have ended, because starting a process
-// would disturb the others.
+// runRound runs the trials concurrently. It ends their batches only when all trials have finished,
+// because ending a batch may start a new holder process, and the load of that start would disturb
+// the trials that are still running.
 func (s *session) runRound(set *setting, trials []trial) error {
-	// The renewal timer of a released lock may still be running, and would give the next one extra renewals.
+	// Wait until the renewal timers of the previous round's locks have run out. A library may leave
+	// a timer running after a release, and the timer would give this round's locks extra renewals.
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
-	batches, errs := make([]*batch, len(trials)), make([]error, len(trials))
+	batches := make([]*batch, len(trials))
+	errs := make([]error, len(trials))
 	end := s.timing(&set.undisturbed)
 	s.each(len(trials), func(i int) { batches[i], errs[i] = trials[i].run() })
 	end()
@@ -248,8 +335,9 @@ func (s *session) runRound(set *setting, trials []trial) error {
 	return cmp.Or(s.Err(), cmp.Or(errs...))
 }
 
-// survival reports whether a holder keeps its locks through an outage of length d that begins just as it sends a
-// renewal, which is the worst moment.
+// survival reports whether the given client keeps its locks through an outage of kind o and length
+// d. The outage begins just as the client is about to send a renewal. That is the worst moment,
+// because the least time is left of the lease. The caller must end the batch.
 func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batch, survived bool, err error) {
 	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
@@ -263,13 +351,17 @@ func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batc
 	if err := heal(); err != nil {
 		return b, false, err
 	}
-	// A renewal that was held back may be the last one: wait until its lease would have ended.
+	// The holder may appear to have its locks and yet have stopped renewing, for example after a
+	// renewal that the outage held back. So wait for a whole lease before deciding.
 	survived = !s.Until(s.leaseSpan(), b.taken) && b.keepsAll()
 	b.harmed = !survived
 	return b, survived, s.Err()
 }
 
-// cutOff partitions a holder until the waiter has its locks, and asks it at that moment whether it still holds them.
+// cutOff tests whether a holder that is cut off from the server gives up its locks in time. It
+// partitions the holder until the waiter has each lock, and then asks the holder whether it still
+// holds that lock. If the holder says yes, the history shows an overlap. The caller must end the
+// batch.
 func (s *session) cutOff() (*batch, error) {
 	b, err := s.newBatch(cutOffHolder, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
@@ -289,20 +381,27 @@ func (s *session) cutOff() (*batch, error) {
 	return b, heal()
 }
 
-// powerLoss measures failovers after the holder's machine vanishes just after a renewal. That is the worst
-// case: nothing closes its connections, and all of the lease is left. The renewal is taken to be its nth request.
+// powerLoss measures n failovers after the holder's machine loses power just after a renewal, and
+// adds their times to t. This is the slowest kind of failover, because nothing closes the holder's
+// connections and the whole lease is still to run.
+//
+// renews says whether the lock renews its leases. If it does, the holder's nth request from the
+// time that the fault is armed is taken to complete a renewal. The caller must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
 		return b, err
 	}
-	heal, began := func() error { return nil }, time.Duration(0)
+	heal := func() error { return nil }
+	began := time.Duration(0)
 	if renews {
 		b.settle()
 	}
 	kept := b.kept()
+	// Partition the holder before crashing it, so that the server does not see its connections close.
 	switch {
 	case s.canInject(fault.Partition) != nil:
+		// Partitions are not available, so a plain crash has to do.
 	case renews:
 		heal, began, err = b.beginAtRequest(fault.Partition, fault.Trigger{Moment: fault.Applied, Nth: nth})
 	default:
@@ -321,8 +420,9 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	return b, err
 }
 
-// skewTrial reports whether a holder is left alone by a waiter whose wall clock is ahead of its own by d. It
-// ends its batch, since it needs the checker's verdict.
+// skewTrial reports whether a holder keeps its lock while the waiter's wall clock is ahead of the
+// holder's by d. It ends its own batch and returns a nil one, because its answer depends on the
+// check of the history that ending a batch makes.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
 	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
 	if err != nil {
@@ -330,25 +430,33 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 	}
 	defer end()
 	b, err := s.newBatch(skewHolder, skewWaiter, 1, s.callLimit())
+	// Watch the holder for longer than a lease or, if the lease is not renewed, until shortly
+	// before it ends.
 	hold := s.leaseSpan()
 	if !set.renews {
 		hold = s.TTL * 9 / 10
 	}
-	// A holder that must ask the server to learn of a loss never overlaps, but has been robbed all the same.
+	// The skew has also done harm if the waiter takes a lock whose lease is still valid. The
+	// history need not show that as an overlap, because a holder that checks with the server
+	// whenever it is asked never claims a lock that it has lost.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)
 }
 
-// countRequests adds one round's share of the request rate of an undisturbed holder and its waiter.
+// countRequests watches the requests of an undisturbed holder and its waiter, and updates
+// set.requests, set.renewedEvery and set.silent. It is called once in each of the searchRounds, and
+// set.requests ends up as the average over those rounds.
 func (s *session) countRequests(set *setting) error {
 	b, err := s.newBatch(requestHolder, requestWaiter, 1, s.callLimit())
 	if err != nil {
 		_, _ = b.end(&set.undisturbed)
 		return err
 	}
-	s.Sleep(s.PollEvery / 2) // past the requests of the waiter's arrival
-	from, span := s.Now(), 2*s.TTL
+	// Skip the requests that the waiter makes when it first asks for the lock.
+	s.Sleep(s.PollEvery / 2)
+	from := s.Now()
+	span := 2 * s.TTL
 	if !set.renews {
 		span = s.TTL * 3 / 4
 	}
@@ -358,15 +466,23 @@ func (s *session) countRequests(set *setting) error {
 	set.silent = len(sent) <= 1
 	holder, every := requestRate(sent, span, gap)
 	waiter, _ := requestRate(s.Requests(requestWaiter, from), span, gap)
-	set.requests, set.renewedEvery = set.requests+(holder+waiter)/searchRounds, every
-	_, err = b.end(&set.undisturbed) // now, before a lease that is not renewed ends
+	set.requests += (holder + waiter) / searchRounds
+	set.renewedEvery = every
+	// End the batch now instead of after the round, because a lease that is not renewed would have
+	// expired by then.
+	_, err = b.end(&set.undisturbed)
 	return err
 }
 
-// requestRate returns the rate per hour of requests that were sent within span, and their period. Requests that
-// follow each other within gap form a burst, such as the read and the write of one renewal. Counting from the
-// start of the first burst to the start of the last gives the exact rate of a periodic client.
+// requestRate returns the number of requests per hour of a client that sent the given requests
+// within the time span. It also returns the period with which the requests recur, or 0 if there are
+// too few to tell.
+//
+// A request that is sent within gap of the previous reply belongs to the same burst, as do the read
+// and the write of one renewal. The rate is taken from the start of one burst to the start of
+// another, because that interval is a whole number of periods and span usually is not.
 func requestRate(requests []wire.Request, span, gap time.Duration) (perHour float64, period time.Duration) {
+	// starts has the index of the first request of each burst.
 	var starts []int
 	for i, r := range requests {
 		if i == 0 || r.Sent-cmp.Or(requests[i-1].Answered, requests[i-1].Sent) > gap {
@@ -376,7 +492,8 @@ func requestRate(requests []wire.Request, span, gap time.Duration) (perHour floa
 	if len(starts) < 3 {
 		return float64(len(requests)) / span.Hours(), 0
 	}
-	first, last := starts[1], starts[len(starts)-1] // the span may have begun within a burst
+	// Skip the first burst, because the span may have begun in the middle of it.
+	first, last := starts[1], starts[len(starts)-1]
 	between := requests[last].Sent - requests[first].Sent
 	return float64(last-first) / between.Hours(), between / time.Duration(len(starts)-2)
 }

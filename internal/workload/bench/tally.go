@@ -1,5 +1,8 @@
 package bench
 
+// This file collects the samples of a measurement (tally), decides when there are enough (window),
+// and turns them into a cell of the result and into words for the result's answer.
+
 import (
 	"fmt"
 	"math"
@@ -14,29 +17,44 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// tally collects the samples of one cell. Its methods are safe for concurrent use; its fields may be read once
-// the measurement has ended.
+// A tally collects the samples of one cell of the result. It may be updated concurrently through
+// its methods. Its fields may be read directly once the measurement has ended.
 type tally struct {
-	mu      sync.Mutex
-	samples []time.Duration // in the order of taking
-	// stuck counts the samples that did not end within limit. They would bias every quantile, so there is none.
+	mu sync.Mutex
+	// samples has the measured times, in the order in which they were added.
+	samples []time.Duration
+	// stuck counts the operations that did not end in time, and so gave no sample. A cell with any
+	// stuck operation reports no quantiles, because leaving out the slowest operations would make
+	// every quantile too low.
 	stuck int
+	// limit is how long the latest stuck operation was waited for.
 	limit time.Duration
-	// overlaps counts the violations of mutual exclusion. unchecked is why it could not be checked, if so.
-	overlaps  int
+	// overlaps counts the times that two clients held a lock at once.
+	overlaps int
+	// unchecked is the reason why mutual exclusion could not be checked, or "" if it could.
 	unchecked string
-	piped     bool // see executor.Times.Piped
-	metrics   []result.Metric
-	remark    string
-	// timed is the duration of the measurement, and stalled the part of it in which the host stalled.
-	timed, stalled time.Duration
+	// piped reports that the samples include the time spent in the pipe to the subject's program,
+	// because the program does not time its own calls.
+	piped bool
+	// metrics has further figures for the cell, such as the number of requests.
+	metrics []result.Metric
+	// remark becomes the cell's Remark, unless addCell has something more important to say.
+	remark string
+	// timed is how long the measurement took.
+	timed time.Duration
+	// stalled is the part of timed in which the host did not run the benchmark or its clients.
+	stalled time.Duration
 }
 
-// maxStalledShare is the share of a measurement for which the host may stall before it counts as overloaded.
+// maxStalledShare is the fraction of a measurement's time for which the host may stall. Beyond that
+// fraction, the host counts as overloaded.
 const maxStalledShare = 0.1
 
+// overloaded reports whether the host stalled so much that the samples say more about the host than
+// about the lock.
 func (t *tally) overloaded() bool { return float64(t.stalled) > maxStalledShare*float64(t.timed) }
 
+// update calls f with t.mu held.
 func (t *tally) update(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -45,17 +63,22 @@ func (t *tally) update(f func()) {
 
 func (t *tally) add(d time.Duration) { t.update(func() { t.samples = append(t.samples, d) }) }
 
+// addStuck records an operation that did not end within limit.
 func (t *tally) addStuck(limit time.Duration) {
-	t.update(func() { t.stuck, t.limit = t.stuck+1, limit })
+	t.update(func() {
+		t.stuck++
+		t.limit = limit
+	})
 }
 
-// count returns the number of samples, including those that are stuck.
+// count returns the number of samples plus the number of stuck operations.
 func (t *tally) count() (n int) {
 	t.update(func() { n = len(t.samples) + t.stuck })
 	return n
 }
 
-// check checks the history of the given locks, and returns the number of violations.
+// check checks the history of the given locks for mutual exclusion, and records the outcome in t.
+// It returns the number of violations that it found. All acquisitions of the locks must have ended.
 func (t *tally) check(s *session, locks ...string) (overlaps int) {
 	p := s.CheckExclusion(locks...)
 	t.update(func() {
@@ -71,27 +94,34 @@ func (t *tally) check(s *session, locks ...string) (overlaps int) {
 	return overlaps
 }
 
-// window is when a cell ends: once it has target samples, but not before least and not after most.
+// A window says when to stop taking samples for a cell. Its times count from the start of the run,
+// like session.Now.
 type window struct {
-	target      int
-	least, most time.Duration
+	target int           // stop at this number of samples
+	least  time.Duration // do not stop before this time, even with enough samples
+	most   time.Duration // stop at this time, even with too few samples
 }
 
-// newWindow returns the window of a cell that begins now. It spans at least one period of the partitions.
+// newWindow returns the window for a cell that begins now, needs target samples, and may take the
+// given duration. If f has a recurring partition, the window lasts for at least one period of the
+// partition, so that the samples cannot all miss it.
 func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
 	least := s.Now() + PartitionPeriod*size(f, fault.Partition)
 	return window{target, least, max(least, s.Now()+duration)}
 }
 
+// open reports whether to go on taking samples for t under the window w.
 func (s *session) open(w window, t *tally) bool {
 	return s.Err() == nil && s.Now() < w.most && (t.count() < w.target || s.Now() < w.least)
 }
 
-// rounds is the number of consecutive parts into which samples are split for benchstat, whose test needs
-// values that are nearly independent.
+// rounds is the number of consecutive parts into which a cell's samples are split. The median of
+// each part is saved for benchstat, the Go tool that compares benchmark results. Its statistical
+// test needs nearly independent values, which consecutive single samples are not.
 const rounds = 10
 
-// roundMedians returns the median of each round, or nil if there are too few samples.
+// roundMedians splits samples into rounds consecutive parts, and returns the median of each part.
+// It returns nil if there are fewer samples than parts.
 func roundMedians(samples []time.Duration) (medians []float64) {
 	for i := range rounds {
 		round := samples[i*len(samples)/rounds : (i+1)*len(samples)/rounds]
@@ -103,10 +133,12 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 	return medians
 }
 
+// partialRemark is the remark on a cell whose measurement was cut short.
 const partialRemark = "partial"
 
-// addCell adds a cell with the samples of t as the distribution called name. partial says that the measurement
-// was cut short; the cell is then left out if it has nothing to show.
+// addCell adds a cell with the contents of t to the result. name is the name of the distribution of
+// the samples, or "" for a cell that is not meant to have samples. partial says that the
+// measurement was cut short, in which case the cell is left out if it has nothing to show.
 func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...result.Label) {
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
 		return
@@ -122,12 +154,14 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 			Better: result.LowerIsBetter, Samples: roundMedians(t.samples),
 		})
 	} else if name != "" {
+		// The cell should have a median, but it has too few samples or a stuck operation.
 		b.Incomplete = true
 	}
 	c.Metrics = append(c.Metrics, t.metrics...)
 	switch {
 	case t.unchecked != "":
-		c.Remark, b.Incomplete = "exclusion not checked", true
+		c.Remark = "exclusion not checked"
+		b.Incomplete = true
 		b.Notef("Mutual exclusion could not be checked: %s.", t.unchecked)
 	case t.stuck > 0:
 		c.Remark = fmt.Sprintf("%d of %d took over %s", t.stuck, t.count(), humanize.Duration(t.limit))
@@ -140,6 +174,7 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 	b.Cells = append(b.Cells, c)
 }
 
+// cellName joins labels into the name of a cell, such as "case=burst/clients=8".
 func cellName(labels []result.Label) string {
 	var parts []string
 	for _, l := range labels {
@@ -148,9 +183,11 @@ func cellName(labels []result.Label) string {
 	return strings.Join(parts, "/")
 }
 
+// duration formats a number of nanoseconds for people to read.
 func duration[N ~int64 | float64](ns N) string { return humanize.Duration(time.Duration(ns)) }
 
-// summary returns the figures of a cell as words: "p50 1.2s, p99 2s".
+// summary returns the main figures of a cell as text, such as "p50 1.2s, p99 2s", or the reason why
+// the cell has none.
 func summary(c result.Cell) string {
 	p50, ok := c.Distribution().Quantile(0.5)
 	switch p99, enough := c.Distribution().Quantile(0.99); {
@@ -166,16 +203,21 @@ func summary(c result.Cell) string {
 	return "too few samples"
 }
 
-// curve summarizes the first and the worst of the cells that have a label, which differ in their conditions.
+// curve describes how the figures change across the cells whose label key has the given value. Such
+// cells differ in another parameter, such as the latency. curve describes the first cell and the
+// worst of the others, as in "p50 1.69s, p99 2.02s. With latency 100ms: p50 2.1s, p99 2.72s". At
+// least one cell must have the label.
 func curve(cells []result.Cell, key, value string) string {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return c.Label(key) != value })
 	first, last := cells[0], cells[len(cells)-1]
+	// Replace last with the worst cell after the first.
 	for _, c := range cells[1:] {
 		if slices.Compare(badness(c), badness(last)) > 0 {
 			last = c
 		}
 	}
-	// differences returns what sets c apart, but for the faults that it does not have.
+	// differences returns the labels of c in which first and last differ, such as "latency 100ms".
+	// It leaves out faults of size 0.
 	differences := func(c result.Cell) (words []string) {
 		for _, l := range c.Labels {
 			if first.Label(l.Key) != last.Label(l.Key) && l.Value != "0s" && l.Value != "0%" {
@@ -194,7 +236,9 @@ func curve(cells []result.Cell, key, value string) string {
 	return text
 }
 
-// badness returns keys by which a cell with a worse result sorts later.
+// badness returns keys that rank a cell by how bad its result is, for use with slices.Compare.
+// Having had two holders counts most, then the rate of false failovers, then the slowest sample. A
+// cell without a distribution counts as infinitely slow.
 func badness(c result.Cell) []float64 {
 	slowest := math.Inf(1)
 	if len(c.Distributions) > 0 {
@@ -203,9 +247,12 @@ func badness(c result.Cell) []float64 {
 	return []float64{min(1, float64(c.Overlaps)), c.Value(result.FalseFailoversName), slowest}
 }
 
-// leaseLabels returns the settings that the lock is asked for.
+// leaseLabels returns the labels for the ttl and the renewal interval that the lock is asked to
+// use.
 func leaseLabels(t Target) []result.Label {
 	s := t.scenario(1)
-	return []result.Label{{Key: result.TTLLabel, Value: s.TTL.String()},
-		{Key: result.RenewLabel, Value: s.RenewEvery.D().Round(time.Millisecond).String()}}
+	return []result.Label{
+		{Key: result.TTLLabel, Value: s.TTL.String()},
+		{Key: result.RenewLabel, Value: s.RenewEvery.D().Round(time.Millisecond).String()},
+	}
 }

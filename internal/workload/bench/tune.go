@@ -1,5 +1,13 @@
 package bench
 
+// This file has the Tune benchmark, which searches for a lease setting: a ttl and a renewal
+// interval. A short ttl makes failover fast, and a long ttl lets a holder survive a long outage, so
+// the user states limits for both, called the needs.
+//
+// Tune measures a first ttl, predicts from the measurement which ttl meets the needs, measures that
+// ttl, and so on. It then tests the best setting once more, in the final trial. setting.go measures
+// one setting, and advice.go writes the result.
+
 import (
 	"cmp"
 	"context"
@@ -17,52 +25,70 @@ import (
 // TuneConfig configures Tune. Only Target is required; its TTL and RenewEvery are not used.
 type TuneConfig struct {
 	Target
-	// Needs are what the advised setting must meet. Without needs and TTLs, MaxFailover is DefaultMaxFailover.
+	// Needs has the limits that the advised setting must meet. If both Needs and TTLs are empty,
+	// Needs.MaxFailover is DefaultMaxFailover.
 	Needs result.Needs
-	// TTLs lists the settings to measure and choose from. By default Tune measures DefaultTTL, predicts which
-	// ttl meets the needs, and measures that.
+	// TTLs lists the ttls to measure and choose from. If it is empty, Tune starts with a short ttl,
+	// usually DefaultTTL, and goes on to the ttls that it predicts will meet the needs.
 	TTLs []time.Duration
-	// Renewals lists the renewal intervals to combine with each ttl. The default is a third of it and, if
-	// no setting then meets the needs, a tenth.
+	// Renewals lists the renewal intervals to combine with each ttl. If it is empty, Tune tries a
+	// third of the ttl. It also tries a tenth of the ttl if that might meet needs that a third does
+	// not.
 	Renewals []Renewal
-	// Uses, if set, returns the ways to run the lock with a setting. The advice holds for all of them.
+	// Uses, if not nil, returns the ways in which the lock can be run with a setting. The advice
+	// holds for all of them.
 	Uses func(ttl, renewEvery time.Duration) []Use
-	// Network has the latency, jitter and loss of all clients.
+	// Network has the latency, jitter and packet loss that all clients have during the trials.
 	Network fault.Plan
 }
 
-// Use is a way to run a lock, such as in an election.
+// A Use is a way to run a lock, such as directly, in a leader election, or through lockrun. Tune
+// measures only the lock itself, and derives the figures for a use from Reserve.
 type Use struct {
-	// Name is a noun phrase, and Settings the configuration to paste.
-	Name, Settings string
-	// Reserve is how much sooner than the measured lock it gives up during an outage, because it renews less often
-	// or stops before its lease ends. Tune lengthens the outages that it tries by as much.
+	// Name is a noun phrase for the advice, such as "an election".
+	Name string
+	// Settings is the configuration for this use, as text that the user can paste.
+	Settings string
+	// Reserve is how much sooner this use gives up during an outage than the lock itself does,
+	// because the use renews less often or stops its work before the lease ends. Tune subtracts
+	// Reserve from the outage that the lock survives.
 	Reserve time.Duration
 }
 
 const (
-	// marginPercent is how much more the measurements must give than the advice states. It covers what a few
-	// trials miss, such as the phase of a retry or a slower takeover.
+	// marginPercent is the safety margin between the measurements and the advice. If the slowest
+	// failover took 10s, the advice says 11s, and if a holder survived an outage of 11s, the advice
+	// says 10s. The margin covers what a few trials can miss, such as a badly timed retry or a
+	// slower takeover.
 	marginPercent = 10
-	// DefaultMaxFailover is a need that can be checked within two minutes.
+	// DefaultMaxFailover is the longest acceptable failover if the user gives neither needs nor
+	// ttls. It is short enough for Tune to finish within two minutes.
 	DefaultMaxFailover = 10 * time.Second
-	// Without TTLs, the ttl is chosen from this range. A shorter one would measure the host's timers, and the
-	// longest takes about an hour.
+	// minTunedTTL and maxTunedTTL bound the ttls that Tune predicts. With a shorter ttl, the
+	// figures would mostly reflect the precision of the host's timers. Measuring the longest ttl
+	// takes about an hour.
 	minTunedTTL, maxTunedTTL = 300 * time.Millisecond, 10 * time.Minute
-	// maxGuesses is how many predicted settings are measured before Tune gives up.
+	// maxGuesses is the greatest number of predicted ttls that Tune measures for one renewal
+	// interval.
 	maxGuesses = 4
-	// finalOutages is how often the final trial injects each kind of outage, if surviving it is a need. With random
-	// retry delays, survival is a matter of chance. A lock that fails one outage in five passes 3% of such trials.
+	// finalOutages is how often the final trial injects each kind of outage if the user has set
+	// Needs.Survive. Many repetitions are needed because survival is a matter of chance for a lock
+	// with random retry delays. A lock that fails one outage in five survives all 16 with a
+	// probability of 3%.
 	finalOutages = 16
 )
 
+// withMargin returns d lengthened by marginPercent.
 func withMargin(d time.Duration) time.Duration { return d + d/100*marginPercent }
 
+// withoutMargin is the inverse of withMargin.
 func withoutMargin(d time.Duration) time.Duration { return d / (100 + marginPercent) * 100 }
 
-// Renewal is a renewal interval: Every or, if that is 0, the ttl over Divisor.
+// A Renewal is a renewal interval, given either as a fixed time or as a fraction of the ttl.
 type Renewal struct {
-	Every   time.Duration
+	// Every is the interval. If it is 0, Divisor applies.
+	Every time.Duration
+	// Divisor makes the interval the ttl divided by Divisor.
 	Divisor int64
 }
 
@@ -80,23 +106,34 @@ func ParseRenewal(text string) (r Renewal, err error) {
 }
 
 const (
-	// defaultDivisor is also the least: a lease must allow for two more attempts to renew it.
+	// defaultDivisor gives the default renewal interval, a third of the ttl. No longer interval is
+	// allowed, because a lease must leave time for two more attempts if a renewal fails.
 	defaultDivisor = 3
-	// frequentDivisor is tried next. A holder survives at most the ttl minus the interval, so more gains little.
+	// frequentDivisor gives the renewal interval that is tried if the default does not meet the
+	// needs. Renewing even more often would gain little, because a holder can at best survive the
+	// ttl minus the interval, which is already 90% of the ttl.
 	frequentDivisor = 10
-	// minRoundTrips is how many round trips the first ttl allows for.
+	// minRoundTrips is the least number of round trips to the server that must fit into the first
+	// ttl, so that the lock can work on a slow network.
 	minRoundTrips = 20
 )
 
-// firstTTL returns the first ttl to measure with r.
+// firstTTL returns the ttl with which the search begins for the renewal interval r. It is
+// DefaultTTL unless r or a slow network calls for more, and is rounded up to whole seconds.
 func (c TuneConfig) firstTTL(r Renewal) time.Duration {
-	least := max(DefaultTTL, defaultDivisor*r.Every, minRoundTrips*(2*size(c.Network, fault.Latency)+size(c.Network, fault.Jitter)))
+	least := max(
+		DefaultTTL,
+		defaultDivisor*r.Every,
+		minRoundTrips*(2*size(c.Network, fault.Latency)+size(c.Network, fault.Jitter)),
+	)
 	return (least + time.Second - 1).Truncate(time.Second)
 }
 
+// with returns c.Target with the given ttl and renewal interval.
 func (c TuneConfig) with(ttl time.Duration, r Renewal) Target {
 	t := c.Target
-	t.TTL, t.RenewEvery = ttl, r.Every
+	t.TTL = ttl
+	t.RenewEvery = r.Every
 	if r.Every == 0 {
 		t.RenewEvery = ttl / time.Duration(r.Divisor)
 	}
@@ -143,8 +180,9 @@ func (c TuneConfig) Validate() error {
 	return cmp.Or(distinct("ttl", c.TTLs), distinct("renewal", c.Renewals), conditions{c.Network}.validate())
 }
 
-// Tune finds the lease setting that meets the needs, or comes nearest. It advises a setting only after a final
-// trial of the figures that it states. If the lock ignores its ttl, that is an error.
+// Tune finds the lease setting that meets the needs, or else the setting that comes nearest. It
+// advises a setting only after a final trial has confirmed the figures that the advice states. It
+// returns an error if the lock ignores the ttl that it is given.
 func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -169,24 +207,30 @@ func Tune(ctx context.Context, c TuneConfig) (*result.Result, error) {
 	return t.finish(ctx, err, answer)
 }
 
-// tuner is the state of Tune.
+// A tuner holds the state of one call of Tune.
 type tuner struct {
 	*benchmark
-	c        TuneConfig
+	// c is the configuration, with its defaults filled in.
+	c TuneConfig
+	// measured has all settings that have been measured, for all renewal intervals.
 	measured series
-	// marked is the setting that the answer names, and remark its Cell.Remark.
+	// marked is the setting that the result points out as advised, nearest or refuted, or nil.
 	marked *setting
+	// remark is the Remark for the cell of the marked setting, such as result.Advised.
 	remark string
-	// lastRound has the stalls of the host in the latest round of the final trial.
+	// lastRound records for how long the host stalled in the latest round of the final trial. If
+	// that round refutes a setting, the stalls may be to blame.
 	lastRound tally
 }
 
-// series is a list of measured settings. Except in a tuner, they have one Renewal and ascend by ttl.
+// A series is a list of measured settings. The methods checkTTL, predict and guess require that the
+// settings have the same Renewal and are sorted by ttl, which tuner.measured is not.
 type series []*setting
 
 func byTTL(a, b *setting) int { return cmp.Compare(a.ttl, b.ttl) }
 
-// measureSeries measures the given ttls with r, or else those that it predicts to meet the needs.
+// measureSeries measures the lock with the renewal interval r and several ttls. These are the ttls
+// of the configuration if it has any. Otherwise, each measurement leads to a guess at the next ttl.
 func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	var m series
 	ttls := slices.Clone(t.c.TTLs)
@@ -203,7 +247,9 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 		if err := m.checkTTL(t.c.Target); err != nil {
 			return err
 		}
-		// A lock with a renewal interval of its own would only repeat the earlier series.
+		// If Tune itself chose to renew more often, but the holder still renews about as seldom as
+		// by default, the lock has a fixed interval of its own. Further ttls would then only repeat
+		// the previous series.
 		repeats := !slices.Contains(t.c.Renewals, r) && s.actualRenew() >= s.ttl/(defaultDivisor+1)
 		next := m.guess(t.c, r, s)
 		if next > 0 && len(t.c.TTLs) == 0 && len(m) <= maxGuesses && !repeats {
@@ -213,9 +259,12 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	return nil
 }
 
-// measure measures a setting and adds it to t.measured, unless it is there already.
+// measure measures the setting of target, adds it to t.measured, and returns it. If the setting has
+// been measured before, measure returns the earlier measurement. After an error, the setting is
+// added only if it has a failover time to show.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
+	// After the loop, known is the setting that was measured last, or nil if there is none.
 	var known *setting
 	for _, known = range t.measured {
 		if known.ttl == set.ttl && known.renew == set.renew {
@@ -225,6 +274,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if t.c.Uses != nil {
 		set.uses = t.c.Uses(set.ttl, set.renew)
 	}
+	// need is the outage that the lock itself must survive for the advice to meet Needs.Survive.
 	var need time.Duration
 	if t.Needs.Survive > 0 {
 		need = withMargin(t.Needs.Survive) + set.reserve()
@@ -238,6 +288,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 			return err
 		}
 		defer end()
+		// If clock skew breaks the lock, extra rounds narrow down how much skew it takes.
 		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
 			target.progress("ttl %s, round %d", s.TTL, round+1)
 			err = s.runRound(set, s.searchTrials(set, round, need))
@@ -255,9 +306,13 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	return set, err
 }
 
-// confirm tries the figures of a setting with new clients. It returns what refuted them, or "".
+// confirm runs the final trial of a setting. With new clients, it measures failovers again, and
+// injects outages of the length that the advice says a holder survives. It returns a description of
+// the figure that did not hold, or "" if both held.
 func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, err error) {
-	target, length := t.c.with(set.ttl, Renewal{Every: set.renew}), set.survives+set.reserve()
+	target := t.c.with(set.ttl, Renewal{Every: set.renew})
+	// The trial runs the lock itself, which must outlast the advised outage by the uses' reserve.
+	length := set.survives + set.reserve()
 	rounds := 1
 	if t.Needs.Survive > 0 {
 		rounds = finalOutages / searchWidth
@@ -289,7 +344,8 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 	return refutation, err
 }
 
-// refutation says which figure of s has failed, after outages of the given length. It returns "" if none has.
+// refutation describes the figure of s that the final trial has contradicted, or returns "" if
+// there is none. length is the length of the outages in the final trial.
 func (s *setting) refutation(length time.Duration) string {
 	lost := s.outagesWhere(func(x *search) bool { return s.survives > 0 && x.failed == length })
 	switch {
@@ -301,16 +357,19 @@ func (s *setting) refutation(length time.Duration) string {
 	return ""
 }
 
+// ignoresTTL returns the end of the error message for a lock that does not use its ttl.
 func ignoresTTL(t Target) string {
 	return t.name() + " ignores the ttl that it is given, or rounds it; check that its adapter passes the ttl on"
 }
 
-// broken reports whether two clients held a lock at once without any fault.
+// broken reports whether, with any of the settings, two clients held a lock at once although no
+// fault was injected.
 func (m series) broken() bool {
 	return slices.ContainsFunc(m, func(s *setting) bool { return s.undisturbed.overlaps > 0 })
 }
 
-// checkTTL returns an error if the failover does not follow the ttl.
+// checkTTL returns an error if the failover times show that the lock does not use the ttl that it
+// is given. Choosing a ttl for such a lock would be pointless.
 func (m series) checkTTL(t Target) error {
 	first, last := m[0], m[len(m)-1]
 	short, long := first.slowest(), last.slowest()
@@ -319,10 +378,16 @@ func (m series) checkTTL(t Target) error {
 	case m.broken() || short < 0 || long < 0:
 		return nil
 	case first.renews && first.silent && short > 2*first.ttl:
+		// The holder keeps its lock without renewing, and failover is slow. The real lease must
+		// be much longer than the ttl.
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
-	case long < last.ttl/2 && last.partition().skipped == nil: // or else the crash may have closed a connection
+	case long < last.ttl/2 && last.partition().skipped == nil:
+		// Failover is too fast for the ttl. This counts only if the holder could be partitioned,
+		// because a plain crash closes connections, which rightly frees some locks at once.
 		evidence = fmt.Sprintf("only %s with ttl %s", duration(long), last.ttl)
-	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3: // the last third allows for noise
+	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3:
+		// A longer ttl should lengthen failover by the same amount, but failover grew by less than
+		// two thirds of that. The remaining third is an allowance for noise.
 		evidence = fmt.Sprintf("%s with ttl %s and %s with ttl %s", duration(short), first.ttl, duration(long), last.ttl)
 	default:
 		return nil
@@ -330,17 +395,23 @@ func (m series) checkTTL(t Target) error {
 	return fmt.Errorf("failover took %s: %s", evidence, ignoresTTL(t))
 }
 
-// predict returns a figure at a ttl, on the line through the measured settings on either side of it, or the
-// nearest two. With only one, the figure is taken to be proportional to the ttl.
+// predict estimates the value that a figure, such as the failover time, would have with the given
+// ttl. It interpolates linearly between the measured settings on either side of the ttl, or
+// extrapolates from the nearest two. If there is only one setting, it takes the figure to be
+// proportional to the ttl. It returns -1 if the figure is unknown for a setting that it needs.
 func (m series) predict(ttl time.Duration, figure func(*setting) time.Duration) time.Duration {
 	i, _ := slices.BinarySearchFunc(m, &setting{ttl: ttl}, byTTL)
 	i = min(max(i, 1), len(m)-1)
-	x0, y0, x1, y1 := 0.0, 0.0, float64(m[i].ttl), float64(figure(m[i]))
+	// The line goes through (x0, y0) and (x1, y1), where x is the ttl and y is the figure.
+	x0, y0 := 0.0, 0.0
+	x1, y1 := float64(m[i].ttl), float64(figure(m[i]))
 	if i > 0 {
 		x0, y0 = float64(m[i-1].ttl), float64(figure(m[i-1]))
 	}
 	if i == len(m)-1 && float64(ttl) > x1 && i > 0 && x1 < 2*x0 {
-		x0, y0 = float64(m[0].ttl), float64(figure(m[0])) // two close settings would give mostly noise
+		// The ttl is beyond the last two settings, and those are so close that the slope between
+		// them would be mostly noise. Draw the line from the first setting instead.
+		x0, y0 = float64(m[0].ttl), float64(figure(m[0]))
 	}
 	if y0 < 0 || y1 < 0 {
 		return -1
@@ -348,10 +419,13 @@ func (m series) predict(ttl time.Duration, figure func(*setting) time.Duration) 
 	return time.Duration(max(0, y0+(y1-y0)*(float64(ttl)-x0)/(x1-x0)))
 }
 
+// fastEnough reports whether the failover time of s is known, and within n.MaxFailover if that is
+// set.
 func (s *setting) fastEnough(n result.Needs) bool {
 	return s.failover >= 0 && (n.MaxFailover == 0 || s.failover <= n.MaxFailover)
 }
 
+// meets reports whether s meets both of the needs.
 func (s *setting) meets(n result.Needs) bool {
 	return s.fastEnough(n) && (n.Survive == 0 || s.survives >= n.Survive)
 }
@@ -362,7 +436,8 @@ func (t *tuner) worthRenewingMore() bool {
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()
 }
 
-// nextRoundTTL returns the next longer whole number of seconds or, below one, of tenths.
+// nextRoundTTL returns the round ttl that follows ttl. Round ttls go up in tenths of a second until
+// one second, and in whole seconds from there.
 func nextRoundTTL(ttl time.Duration) time.Duration {
 	if ttl < time.Second {
 		return ttl + time.Second/10
@@ -370,25 +445,33 @@ func nextRoundTTL(ttl time.Duration) time.Duration {
 	return ttl + time.Second
 }
 
-// guess returns the ttl to measure after latest, or 0 if the search is over.
+// guess returns the ttl to measure next with the renewal interval r, or 0 if the search is over.
+// latest is the setting of m that was measured last.
 func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Duration) {
-	n, first, last := c.Needs, m[0], m[len(m)-1]
+	n := c.Needs
+	first, last := m[0], m[len(m)-1]
 	failover := func(s *setting) time.Duration { return s.failover }
 	survives := func(s *setting) time.Duration { return s.survives }
 	switch {
 	case latest.failover < 0, m.broken():
 		return 0
-	case n.MaxFailover > 0: // the longest ttl that is fast enough survives the longest outage
+	case n.MaxFailover > 0:
+		// Take the longest ttl that is predicted to fail over fast enough, because it survives
+		// the longest outage.
 		for next := minTunedTTL; next <= maxTunedTTL && m.predict(next, failover) <= n.MaxFailover; {
-			ttl, next = next, nextRoundTTL(next)
+			ttl = next
+			next = nextRoundTTL(next)
 		}
 	case len(m) > 1 && latest.meets(n):
 		return 0
 	case last.survives > 0:
+		// Only Needs.Survive is set. Take the shortest ttl that is predicted to meet it.
 		for ttl = first.ttl; ttl < maxTunedTTL && m.predict(ttl, survives) < n.Survive; {
 			ttl = nextRoundTTL(ttl)
 		}
-	case last.survives == 0 && len(m) == 1: // the lock may need a fixed time to recover, longer than the first ttl
+	case last.survives == 0 && len(m) == 1:
+		// The holder survived no outage. The lock may need a fixed time to recover that is longer
+		// than the first ttl, so try a much longer ttl.
 		ttl = min(3*max(first.ttl, n.Survive).Round(time.Second), maxTunedTTL)
 	}
 	isNew := ttl > 0 && !slices.ContainsFunc(m, func(s *setting) bool { return s.ttl == ttl })
@@ -396,21 +479,29 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 	case isNew && c.with(ttl, r).Validate() == nil:
 		return ttl
 	case len(m) == 1:
-		return 2 * first.ttl // to see whether the lock uses the ttl
+		// Measure a second ttl in any case, because checkTTL needs two to see whether failover
+		// follows the ttl.
+		return 2 * first.ttl
 	}
 	return 0
 }
 
-// best returns the setting that meets the needs best, or else the nearest, or nil.
+// best returns the setting that meets the needs best or, if none meets them, the setting that comes
+// nearest. It returns nil if no setting has a known failover time.
 func (m series) best(n result.Needs) (best *setting) {
-	// rank returns keys that are compared in order. Less is better.
+	// rank returns keys for slices.Compare, by which a better setting sorts first.
 	rank := func(s *setting) []time.Duration {
 		switch {
 		case !s.fastEnough(n):
+			// Settings that fail over too slowly come last, with the fastest of them first.
 			return []time.Duration{2, s.failover}
 		case n.MaxFailover == 0 && n.Survive > 0 && s.meets(n):
+			// The only need is to survive an outage, and s does. The shortest such ttl is best,
+			// because it fails over soonest.
 			return []time.Duration{0, s.ttl, time.Duration(s.requests)}
 		}
+		// Otherwise prefer the longest survived outage, then the longest ttl, then the fewest
+		// requests.
 		return []time.Duration{1, -s.survives, -s.ttl, time.Duration(s.requests)}
 	}
 	for _, s := range m {

@@ -1,0 +1,34 @@
+// Package bench measures how fast a lock is, and which lease settings suit it. It is the
+// implementation of the lockbench command, and works with any subject that package executor can run.
+//
+// There are four benchmarks:
+//
+//   - [Acquire] measures how long it takes to get a lock (acquire.go, contended.go).
+//   - [Failover] measures how long a failed holder blocks a lock (failover.go, application.go).
+//   - [Tune] searches for the ttl and renewal interval that meet a user's needs (tune.go,
+//     setting.go, advice.go).
+//   - [Peers] compares several locks on one server (peers.go).
+//
+// Every benchmark runs as an [executor.Script]. It therefore has the same clients, proxies and
+// faults as a run of locksim, works in the simulator as well as on a real server, and has its
+// history checked for mutual exclusion.
+//
+// The benchmarks print nothing. Each returns a [result.Result]. If an error ends a benchmark
+// early, it still returns what it has measured so far, marked as incomplete.
+//
+// # Terms
+//
+//   - A sample is one measured time, such as the duration of one acquire.
+//   - A cell is one line in the table of a result. It has the figures for one combination of
+//     parameters, which are called its labels. A tally collects the samples for a cell (tally.go).
+//   - The answer is the sentence or two that sum up a result.
+//   - A batch is a set of locks that one client, the holder, holds while another client, the
+//     waiter, waits for them. One fault then gives a sample for each lock (batch.go).
+//   - A failover is the time from a holder's failure until the waiter has the lock.
+//   - An outage is a time in which a holder cannot reach the server, but after which it recovers.
+//   - An overlap is a time in which two clients hold the same lock.
+//   - The conditions are background faults, such as latency, under which a lock is measured
+//     (faults.go).
+//
+// Begin reading at bench.go, which has what all benchmarks share, and then read [Acquire].
+package bench
