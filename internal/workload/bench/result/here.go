@@ -1,5 +1,8 @@
 package result
 
+// This file records where and when a result was measured: the machine, the date, and the commit of
+// Lockproof.
+
 import (
 	"cmp"
 	"fmt"
@@ -15,12 +18,18 @@ import (
 // New returns an empty result stamped with the current commit, time and machine.
 func New(kind Kind) *Result {
 	host := Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: cpuModel(), Cores: runtime.NumCPU(), Go: runtime.Version()}
-	return &Result{Schema: Schema, Kind: kind, Commit: commit(), Date: time.Now().UTC().Truncate(time.Second), Machine: host}
+	return &Result{
+		Schema:  Schema,
+		Kind:    kind,
+		Commit:  commit(),
+		Date:    time.Now().UTC().Truncate(time.Second),
+		Machine: host,
+	}
 }
 
 // cpuModel returns the CPU's model name on Linux, and "" elsewhere.
 func cpuModel() string {
-	info, _ := os.ReadFile("/proc/cpuinfo") // a missing file has no lines
+	info, _ := os.ReadFile("/proc/cpuinfo") // other systems lack the file, and info is then empty
 	for line := range strings.Lines(string(info)) {
 		if key, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == "model name" {
 			return strings.TrimSpace(value)
@@ -29,8 +38,8 @@ func cpuModel() string {
 	return ""
 }
 
-// commit returns the VCS revision of the build, with "+dirty" if it was modified. Since
-// `go run` stamps none, it falls back to asking git about the source directory.
+// commit returns the git commit from which this program was built, followed by "+dirty" if the
+// source had uncommitted changes. It returns "" if the commit is unknown.
 func commit() string {
 	var revision, dirty string
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -46,6 +55,9 @@ func commit() string {
 	if revision != "" {
 		return revision + dirty
 	}
+
+	// "go run" does not record the commit in the binary, so ask git about the directory of this
+	// source file. A build with -trimpath has no absolute path, and so no directory to ask about.
 	_, source, _, ok := runtime.Caller(0)
 	if !ok || !filepath.IsAbs(source) {
 		return ""

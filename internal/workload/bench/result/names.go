@@ -2,9 +2,10 @@ package result
 
 import "github.com/lockproof/lockproof/fault"
 
-// The names in a result are part of the file format: benchstat compares results by name.
+// This file has the names that appear in a result. They are part of the file format and must not
+// change, because tools such as benchstat match the figures of two results by name.
 
-// Names of distributions.
+// Values of Distribution.Name, which says what was timed.
 const (
 	// AcquireName is the time from the call of an acquire to its grant.
 	AcquireName = "acquire"
@@ -14,61 +15,75 @@ const (
 	FailoverName = "failover"
 )
 
-// Names of the metrics of an Acquire, Failover or Peers result.
+// Values of Metric.Name in an Acquire, Failover or Peers result.
 const (
-	// MedianName is the median of the cell's distribution, with a sample for each round.
+	// MedianName is the median of the cell's distribution. Its Metric.Samples are the medians of
+	// consecutive parts of the measurement.
 	MedianName = "p50"
-	// RequestsName is the number of requests of one acquire.
+	// RequestsName is the number of requests that one uncontended acquire sends to the server.
 	RequestsName = "requests"
-	// BaselineRatioName is the median acquire over the median raw conditional write.
+	// BaselineRatioName is the median time of an acquire divided by the median time of one raw
+	// conditional write (compare-and-swap) to the same server.
 	BaselineRatioName = "acquire/CAS"
-	// ReferenceRatioName is a peer's median over that of the reference lock.
+	// ReferenceRatioName is, in a Peers result, the median of a lock divided by the median of the
+	// first lock, with which all others are compared.
 	ReferenceRatioName = "p50/reference"
-	// FalseFailoversName is how often a healthy holder loses its lock.
+	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
 )
 
-// Names of the metrics of a Tune result.
+// Values of Metric.Name in a Tune result, which has a cell for each lease setting.
 const (
-	// FailsOverName and SurvivesName are the figures of the advice, which include its margin.
+	// FailsOverName is the failover time that the advice states: the slowest measured failover plus
+	// a safety margin.
 	FailsOverName = "fails over within"
-	SurvivesName  = "survives"
-	// SlowestName is the longest failover.
+	// SurvivesName is the length of outage through which the advice says that a holder keeps its
+	// lock: the measured length minus a safety margin.
+	SurvivesName = "survives"
+	// SlowestName is the time of the slowest measured failover, without a margin.
 	SlowestName = "slowest failover"
-	// SkewBreaksName is the least clock skew that broke mutual exclusion. If none did, SkewToleratedName is
-	// the greatest that was tried.
-	SkewBreaksName    = "skew that breaks"
+	// SkewBreaksName is the least difference between two clients' wall clocks with which one client
+	// took a lock that the other still held.
+	SkewBreaksName = "skew that breaks"
+	// SkewToleratedName is the greatest difference between wall clocks that was tried. A cell has
+	// it instead of SkewBreaksName if no difference broke the lock.
 	SkewToleratedName = "skew tolerated"
-	// RequestRateName is the rate of requests for one lock, of its holder and one waiter.
+	// RequestRateName is the number of requests per hour that a holder and one waiter send for one
+	// lock.
 	RequestRateName = "requests/h"
 )
 
-// OutageName returns the name of the metric for the longest outage with an effect that cost a holder no lock.
+// OutageName returns the name of a metric in a Tune result, such as "survives partition". The
+// metric is the longest outage of the kind e through which a holder kept its locks.
 func OutageName(e fault.Effect) string { return SurvivesName + " " + string(e) }
 
-// Keys of labels.
+// Values of Label.Key.
 const (
-	CaseLabel    = "case"
-	FailureLabel = "failure"
-	SubjectLabel = "subject"
-	TTLLabel     = "ttl"
-	RenewLabel   = "renew"
+	CaseLabel    = "case"    // the situation that was measured, such as "hand-off"
+	FailureLabel = "failure" // how the holder was made to fail, such as "crash"
+	SubjectLabel = "subject" // the lock, in a Peers result
+	TTLLabel     = "ttl"     // the length of the lease
+	RenewLabel   = "renew"   // the renewal interval that the lock was asked to use
 )
 
 // Values of Cell.Remark in a Tune result.
 const (
+	// Advised marks the setting that meets the user's Needs and is recommended.
 	Advised = "advised"
-	Nearest = "nearest" // no setting meets the needs
-	Refuted = "refuted" // it met the needs, but not in the final trial
+	// Nearest marks the setting that comes nearest to the Needs, if no setting meets them.
+	Nearest = "nearest"
+	// Refuted marks a setting that seemed to meet the Needs, but whose figures did not hold when it
+	// was tested again.
+	Refuted = "refuted"
 )
 
-// Values of Cell.Remark in a Peers result: how a peer compares with the reference.
+// Values of Cell.Remark in a Peers result. They say how a lock compares with the first lock.
 const (
 	Faster = "faster"
 	Slower = "slower"
 	Alike  = "about the same"
-	// Noisy means that the samples show neither a difference nor its absence.
+	// Noisy means that the samples vary too much, or are too few, to tell whether the locks differ.
 	Noisy = "too noisy to compare"
-	// NotCompared means that one of the two was measured on an overloaded host.
+	// NotCompared means that one of the two locks was measured on an overloaded host.
 	NotCompared = "not compared"
 )

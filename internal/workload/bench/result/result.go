@@ -1,4 +1,12 @@
-// Package result defines the file format of lockbench, and the statistics that fill it.
+// Package result defines the JSON file that the lockbench command writes, and computes the
+// statistics in it. Package bench takes the measurements.
+//
+// A [Result] is a table. Each line of the table is a [Cell], which has the figures for one
+// combination of parameters. A cell has a [Label] for each parameter, a [Metric] for each single
+// figure, and at most one [Distribution] of measured times.
+//
+// Begin reading at [Result]. names.go lists the names of the labels and metrics, and stats.go
+// computes quantiles and confidence intervals.
 package result
 
 import (
@@ -15,8 +23,8 @@ const Schema = "lockproof.bench/v1"
 // Kind is the benchmark that produced a result.
 type Kind string
 
-// Result kinds. The values are fixed by Schema, and two differ from the name of their
-// lockbench command.
+// The kinds of result, each named after its lockbench command. The strings are part of the file
+// format, so those of Tune and Peers cannot be changed to match their commands.
 const (
 	Acquire  Kind = "acquire"
 	Failover Kind = "failover"
@@ -24,50 +32,62 @@ const (
 	Peers    Kind = "compare"
 )
 
-// Result is one run of lockbench.
+// A Result is the outcome of one run of lockbench.
 type Result struct {
+	// Schema identifies the file format. It must equal the constant Schema.
 	Schema string `json:"schema"`
-	Kind   Kind   `json:"kind"`
+	// Kind is the benchmark that was run.
+	Kind Kind `json:"kind"`
 	// Answer states the result in a sentence or two.
 	Answer string `json:"answer,omitempty"`
-	// Settings has the configuration to paste for the answer of a Tune result, a line for each way to run the lock.
+	// Settings is set in a Tune result. It has the advised lease setting as configuration that the
+	// user can paste, with one line for each way to run the lock.
 	Settings []string `json:"settings,omitempty"`
-	// Subject is the lock, and Server the server with its version.
+	// Subject is the name of the lock that was measured.
 	Subject string `json:"subject,omitempty"`
-	Server  string `json:"server,omitempty"`
-	// Needs are those that a Tune result was asked to meet.
+	// Server is the name and version of the server.
+	Server string `json:"server,omitempty"`
+	// Needs is set in a Tune result. It has the requirements that the setting was to meet.
 	Needs Needs `json:"needs,omitzero"`
 	// Command is the command line that repeats the run.
-	Command string    `json:"command"`
-	Commit  string    `json:"commit,omitempty"`
-	Date    time.Time `json:"date"`
-	Machine Machine   `json:"machine"`
-	Cells   []Cell    `json:"cells"`
-	// Notes are caveats, such as a fake server, a missed rate or an interruption.
+	Command string `json:"command"`
+	// Commit is the git commit of Lockproof that made the measurement, or "" if it is unknown.
+	Commit string `json:"commit,omitempty"`
+	// Date is when the run began, in UTC.
+	Date time.Time `json:"date"`
+	// Machine is the host on which the benchmark ran.
+	Machine Machine `json:"machine"`
+	// Cells has the measurements, in display order.
+	Cells []Cell `json:"cells"`
+	// Notes are sentences that qualify the figures, for example that the simulator predicted them
+	// or that the host was overloaded.
 	Notes []string `json:"notes,omitempty"`
-	// Incomplete is set if the run was interrupted or a cell has fewer samples than
-	// requested. The notes give the reason.
+	// Incomplete reports that the run did not establish all that it was asked to. For example, the
+	// run was interrupted, a cell has too few samples for a median, or mutual exclusion could not
+	// be checked.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Failed is set if two clients held a lock at once or, in a Tune result, if no setting can be
-	// advised.
+	// Failed reports that two clients held a lock at once or, in a Tune result, that no setting can
+	// be advised.
 	Failed bool `json:"failed,omitempty"`
 }
 
 // Needs are what a user requires of a lease setting. A zero field requires nothing.
 type Needs struct {
-	// MaxFailover is the longest acceptable failover.
+	// MaxFailover is the longest acceptable time from a holder's failure until another client has
+	// the lock.
 	MaxFailover time.Duration `json:"max_failover_ns,omitempty"`
-	// Survive is the longest outage that must not cost a holder its lock.
+	// Survive is how long a holder must be able to lose touch with the server without losing its
+	// lock.
 	Survive time.Duration `json:"survive_ns,omitempty"`
 }
 
 // Machine describes the host of a run.
 type Machine struct {
-	OS    string `json:"os"`
-	Arch  string `json:"arch"`
-	CPU   string `json:"cpu,omitempty"`
-	Cores int    `json:"cores"`
-	Go    string `json:"go"`
+	OS    string `json:"os"`            // as in runtime.GOOS
+	Arch  string `json:"arch"`          // as in runtime.GOARCH
+	CPU   string `json:"cpu,omitempty"` // the model name, or "" if it is unknown
+	Cores int    `json:"cores"`         // the number of logical CPUs
+	Go    string `json:"go"`            // the Go version that built lockbench
 }
 
 // Cell holds the measurements for one combination of parameters.
@@ -76,12 +96,15 @@ type Cell struct {
 	// as "case=burst/clients=8".
 	Name string `json:"name"`
 	// Labels are the parameters, in display order.
-	Labels        []Label        `json:"labels,omitempty"`
-	Metrics       []Metric       `json:"metrics,omitempty"`
-	Distributions []Distribution `json:"distributions,omitempty"` // at most one
+	Labels []Label `json:"labels,omitempty"`
+	// Metrics has the cell's single figures, such as the median or the number of requests.
+	Metrics []Metric `json:"metrics,omitempty"`
+	// Distributions summarizes the measured times. It has at most one element.
+	Distributions []Distribution `json:"distributions,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once during the measurement.
 	Overlaps int `json:"overlaps,omitempty"`
-	// Overloaded is set if the host stalled so much that the figures describe it rather than the lock.
+	// Overloaded reports that the host stalled so much that the figures say more about the host
+	// than about the lock.
 	Overloaded bool `json:"overloaded,omitempty"`
 	// Remark is a few words to show beside the figures, such as "partial".
 	Remark string `json:"remark,omitempty"`
@@ -96,7 +119,8 @@ type Label struct {
 // Direction says whether lower or higher values of a metric are better.
 type Direction string
 
-// A metric with neither direction is informational.
+// The directions. A metric with an empty Direction is only for information: no value of it is
+// better than another.
 const (
 	LowerIsBetter  Direction = "lower"
 	HigherIsBetter Direction = "higher"
@@ -104,32 +128,39 @@ const (
 
 // Metric is a single measured value.
 type Metric struct {
+	// Name says what was measured; see the constants in names.go.
 	Name string `json:"name"`
-	// Unit is as in Go benchmarks: "ns", "ops/s", "x" for a ratio, "requests".
+	// Unit is the unit of Value: "ns" for a time, "1/h" for a rate per hour, "x" for a ratio, or
+	// "requests".
 	Unit  string  `json:"unit"`
 	Value float64 `json:"value"`
-	// Low and High are the 95% confidence interval of Value. Both are 0 if there is none,
-	// as with fewer than 9 rounds.
-	Low    float64   `json:"low,omitempty"`
-	High   float64   `json:"high,omitempty"`
+	// Low and High bound the 95% confidence interval of Value. Both are 0 if there is no interval,
+	// for example because there are too few samples.
+	Low  float64 `json:"low,omitempty"`
+	High float64 `json:"high,omitempty"`
+	// Better says whether a lower or a higher Value is better. It is empty if neither is.
 	Better Direction `json:"better,omitempty"`
-	// Samples are the per-round values behind Value, if any. benchstat compares them.
+	// Samples, if not empty, has the figure separately for each consecutive part of the
+	// measurement. The benchstat tool needs these values to test whether two results differ.
 	Samples []float64 `json:"samples,omitempty"`
-	// Overlaps is like Cell.Overlaps, for a metric that has trials of its own.
+	// Overlaps is the number of times that two clients held a lock at once in the experiments that
+	// measured this metric. Only a Tune result sets it, because there each metric has its own
+	// experiments.
 	Overlaps int `json:"overlaps,omitempty"`
 }
 
-// Distribution is a latency distribution, in nanoseconds.
+// A Distribution summarizes a set of measured times, called samples. All times are in nanoseconds.
 type Distribution struct {
-	// Name is what was timed: "acquire", "hand-off", "failover".
-	Name  string  `json:"name"`
+	// Name says what was timed: AcquireName, HandOffName or FailoverName.
+	Name string `json:"name"`
+	// Count is the number of samples.
 	Count int64   `json:"count"`
 	Min   int64   `json:"min"`
 	Max   int64   `json:"max"`
 	Mean  float64 `json:"mean"`
-	// Quantiles are in ascending order. A quantile is omitted unless Count is large enough
-	// for a two-sided 95% confidence interval: 6 for p50, 36 for p90, 368 for p99 and
-	// 3,688 for p99.9.
+	// Quantiles is in ascending order. It omits a quantile unless there are enough samples to give
+	// the quantile a two-sided 95% confidence interval. That takes 6 samples for the median (p50),
+	// 36 for p90, 368 for p99 and 3,688 for p99.9.
 	Quantiles []Quantile `json:"quantiles"`
 }
 
@@ -137,8 +168,8 @@ type Distribution struct {
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median
 	Value    int64   `json:"value"`
-	// Low and High are the 95% confidence interval. Both are 0 if it would span all
-	// samples.
+	// Low and High bound the 95% confidence interval of Value. Both are 0 if the interval would
+	// reach from the least sample to the greatest.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
@@ -226,14 +257,16 @@ func (r *Result) Validate() error {
 		seen[c.Name] = true
 		for _, d := range c.Distributions {
 			if d.Count < 1 || d.Min > d.Max {
-				return fmt.Errorf("cell %s: invalid distribution %q: %d samples from %d to %d", c.Name, d.Name, d.Count, d.Min, d.Max)
+				return fmt.Errorf("cell %s: invalid distribution %q: %d samples from %d to %d",
+					c.Name, d.Name, d.Count, d.Min, d.Max)
 			}
 		}
 	}
 	return nil
 }
 
-// AddDistribution appends d if ok, which lets it take the results of NewDistribution.
+// AddDistribution adds d to c if ok is true. Its parameters match the results of NewDistribution,
+// so that a caller can write c.AddDistribution(NewDistribution(name, samples)).
 func (c *Cell) AddDistribution(d Distribution, ok bool) {
 	if ok {
 		c.Distributions = append(c.Distributions, d)

@@ -1,5 +1,9 @@
 package result
 
+// This file computes medians, quantiles and their 95% confidence intervals. The intervals of
+// quantiles assume that the samples are independent, but nothing about the shape of their
+// distribution, because latencies are far from normally distributed.
+
 import (
 	"math"
 	"slices"
@@ -9,7 +13,8 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// tail is the probability on each side of a 95% confidence interval.
+// tail is the probability that the true value lies below a 95% confidence interval, and likewise
+// the probability that it lies above.
 const tail = 0.025
 
 // reportedQuantiles returns the quantiles that a Distribution has, given enough samples.
@@ -27,9 +32,9 @@ func Median[N ~int64 | float64](xs []N) float64 {
 	return float64(s[len(s)/2])
 }
 
-// medianInterval returns a distribution-free 95% confidence interval for the median of
-// independent samples. It returns zeros for fewer than 9 samples: with 6 to 8 the interval
-// would merely be their range.
+// medianInterval returns a 95% confidence interval for the median of the independent samples xs. It
+// returns zeros for fewer than 9 samples: fewer than 6 give no interval, and with 6 to 8 the
+// interval would merely reach from the least sample to the greatest.
 func medianInterval(xs []float64) (low, high float64) {
 	n := int64(len(xs))
 	l, h, ok := rankInterval(n, 0.5)
@@ -40,23 +45,28 @@ func medianInterval(xs []float64) (low, high float64) {
 	return s[l-1], s[h-1]
 }
 
-// rankInterval returns the 1-based ranks of the order statistics that bound a quantile of
-// n independent samples with at least 95% confidence. The number of samples below the
-// quantile is binomially distributed. ok is false if even the minimum and maximum do not
-// bound it.
+// rankInterval says which two of n independent samples bound a quantile with at least 95%
+// confidence. fraction selects the quantile, such as 0.5 for the median. low and high are ranks,
+// which are positions among the sorted samples, counted from 1. ok is false if n is so small that
+// even the least and the greatest sample do not bound the quantile.
+//
+// Each sample falls below the true quantile with the probability fraction, so the number of samples
+// that do has a binomial distribution. The ranks cut off both tails of that distribution.
 func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	if n < 1 {
 		return 0, 0, false
 	}
-	// below is the binomial distribution function: at most k samples are below the quantile.
+	// below returns the probability that at most k samples are below the true quantile. It computes
+	// this binomial probability with the regularized incomplete beta function.
 	below := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
 	low = int64(sort.Search(int(n), func(k int) bool { return below(k) > tail }))
 	high = int64(sort.Search(int(n), func(k int) bool { return below(k) >= 1-tail })) + 1
 	return low, high, low >= 1 && high <= n
 }
 
-// PoissonInterval returns Garwood's exact 95% confidence interval for the mean of a
-// Poisson variable observed to be k.
+// PoissonInterval returns a 95% confidence interval for the expected number of independent random
+// events, given that k events were observed. It uses Garwood's exact method for the Poisson
+// distribution, which also works for k = 0.
 func PoissonInterval(k int64) (low, high float64) {
 	if k > 0 {
 		low = mathext.GammaIncRegInv(float64(k), tail)
@@ -64,8 +74,9 @@ func PoissonInterval(k int64) (low, high float64) {
 	return low, mathext.GammaIncRegInv(float64(k+1), 1-tail)
 }
 
-// NewDistribution summarizes samples. ok is false if there are none. See Distribution and Quantile for what
-// it omits.
+// NewDistribution summarizes the samples as a Distribution with the given name. ok is false if
+// there are no samples. With few samples, some quantiles and confidence intervals are left out, as
+// [Distribution] and [Quantile] describe.
 func NewDistribution(name string, samples []time.Duration) (d Distribution, ok bool) {
 	n := int64(len(samples))
 	if n == 0 {
@@ -93,13 +104,16 @@ func NewDistribution(name string, samples []time.Duration) (d Distribution, ok b
 	return d, true
 }
 
-// rankOf returns the rank of a quantile of n samples, by the nearest-rank method.
+// rankOf returns the position, counted from 1, of a quantile among n sorted samples. The position
+// is fraction*n rounded up (the nearest-rank method). A tiny amount is subtracted first, so that a
+// floating-point error cannot round a whole number up to the next.
 func rankOf(n int64, fraction float64) int64 {
 	return min(max(int64(math.Ceil(fraction*float64(n)-1e-9)), 1), n)
 }
 
-// MedianMetric returns a lower-is-better metric: the median of samples, with a confidence
-// interval if there are enough of them. There must be at least one.
+// MedianMetric returns a metric whose value is the median of samples, and for which lower is
+// better. The metric has a confidence interval if there are at least 9 samples. samples must not be
+// empty.
 func MedianMetric(name, unit string, samples []float64) Metric {
 	low, high := medianInterval(samples)
 	return Metric{
