@@ -1,7 +1,25 @@
-// Package search looks for violations with many runs of package harness.
+// Package search looks for violations by running a lock many times under random workloads and
+// faults (see package random), usually in the simulator.
 //
-//   - A [Sweep] runs one scenario with many seeds and returns a [Summary]. It can be split into
-//     shards that run in different processes ([Sweep.RunShard], [Sweep.Merge]).
-//   - [Shrink] reduces a failing run to a small counterexample.
-//   - [Repros] lists known races in published locks, and reproduces them.
+//   - A [Sweep] runs one scenario with many seeds, and returns a [Summary] (sweep.go, summary.go).
+//   - A sweep can be split among processes with [Sweep.RunShard] and [Sweep.Merge] (shard.go,
+//     merge.go).
+//   - [Shrink] reduces a failing run to a small counterexample (shrink.go).
+//   - [Repros] lists known races in published locks, and reproduces them (repro.go).
+//
+// # Terms
+//
+//   - A seed is the number from which all random choices of a run are made, including its plan,
+//     which is the list of faults to inject.
+//   - The offset of a seed is its distance from the first seed of the sweep.
+//   - A shard is a range of consecutive seeds of a sweep.
+//   - The trace hash is a hash of every decision in a simulated run. Simulating the same scenario
+//     again must give the same hash.
+//   - A run fails if it violates a property, and is undecided if its verdict is unknown.
+//   - A run is stuck if the subject's code blocks or loops without returning to the simulator.
+//   - A [Mechanism] is one way of failing: a violated property together with its cause.
+//   - Runs are vacuous if they found no violation but never tested the lock, for example because no
+//     two clients ever competed for it.
+//
+// Begin reading at [Sweep.Run].
 package search

@@ -1,5 +1,9 @@
 package search
 
+// This file adds up the results of a sweep's runs. Each worker goroutine, and each shard in another
+// process, collects its runs in a ShardResult. These are added together, and the sum becomes the
+// Summary. The sum does not depend on how the seeds were divided.
+
 import (
 	"cmp"
 	"maps"
@@ -11,45 +15,62 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxFailures is the maximum number of failing runs that a sweep returns.
+// maxFailures is how many failing runs a Summary lists. It also limits the undecided runs that are
+// listed and the mechanisms that are shrunk.
 const maxFailures = 5
 
-// ShardResult is the result of a range of a sweep's seeds, and can be encoded as JSON. Histories are
-// large, so it names runs by seed, and Sweep.Merge simulates the ones it needs again.
+// A ShardResult is the combined result of some of a sweep's seeds. It can be encoded as JSON, to be
+// sent to another process. The JSON refers to runs only by their seeds, because their histories are
+// large. [Sweep.Merge] simulates again the few runs that the summary shows.
 type ShardResult struct {
-	// Hashes has the trace hashes, keyed by the offset from the sweep's first seed.
+	// Hashes has the trace hash of every run, keyed by the offset of its seed from the sweep's
+	// first seed. Its length is therefore the number of runs.
 	Hashes map[int]uint64 `json:"hashes"`
-	// Stuck lists the seeds whose subject got stuck. Their hashes depend on the host.
+	// Stuck lists the seeds with which the subject got stuck. Their trace hashes cannot be
+	// compared, because a timeout in real time ends such a run.
 	Stuck []uint64 `json:"stuck,omitempty"`
-	// Failed are the seeds that failed.
+	// Failed lists all seeds whose runs violated a property.
 	Failed []uint64 `json:"failed,omitempty"`
-	// Undecided lists the first few seeds with an unknown verdict. UndecidedCount counts all of them.
-	Undecided      []uint64 `json:"undecided,omitempty"`
-	UndecidedCount int      `json:"undecided_count,omitempty"`
+	// Undecided lists the first few seeds whose verdict is unknown.
+	Undecided []uint64 `json:"undecided,omitempty"`
+	// UndecidedCount is the number of all seeds whose verdict is unknown, other than those whose
+	// runs were merely vacuous.
+	UndecidedCount int `json:"undecided_count,omitempty"`
 
-	Properties []propertyResult         `json:"properties"`
-	Mechanisms []Mechanism              `json:"mechanisms,omitempty"`
-	Coverage   linearizability.Coverage `json:"coverage"`
-	Latencies  Latencies                `json:"latencies"`
-	Counters   executor.Counters        `json:"counters"`
+	// Properties has the worst result of each property; see mergeProperties.
+	Properties []propertyResult `json:"properties"`
+	// Mechanisms lists the distinct ways in which runs failed.
+	Mechanisms []Mechanism `json:"mechanisms,omitempty"`
+	// Coverage counts what happened in the runs. Its lists of durations are empty.
+	Coverage linearizability.Coverage `json:"coverage"`
+	// Latencies has the durations that Coverage leaves out.
+	Latencies Latencies `json:"latencies"`
+	// Counters has the total work and time of the runs.
+	Counters executor.Counters `json:"counters"`
 
-	// runs has, by seed, the runs that a summary may show. They are not part of the JSON.
+	// runs has the complete results of the runs that a summary may show, keyed by seed. It is not
+	// part of the JSON.
 	runs map[uint64]*executor.Result
 }
 
-// NewShardResult returns the result of no seeds, to which others can be added. It stores one trace hash
-// per seed, and otherwise grows only with the number of runs that did not pass.
+// NewShardResult returns an empty result, to which other results can be added. A result needs
+// little memory even for a long sweep: it stores one trace hash for each seed, and otherwise grows
+// only with the number of runs that did not pass.
 func NewShardResult() *ShardResult {
 	return &ShardResult{Hashes: map[int]uint64{}, runs: map[uint64]*executor.Result{}}
 }
 
-// Failures returns the first few failing runs of a result from RunShard.
+// Failures returns the first few failing runs. p must come directly from [Sweep.RunShard], because
+// a result that was decoded from JSON has only the seeds of its runs.
 func (p *ShardResult) Failures() []*executor.Result { return p.runsOf(firstFew(p.Failed)) }
 
-// record adds the n-th run of a sweep, and keeps it if a summary may show it. Runs must be
-// recorded in the order of their seeds.
+// record adds r, the run of the seed at offset n. It keeps the whole run only if a summary may show
+// it: the sweep's first run, the first few failing and undecided runs, and the first run of each
+// mechanism. Runs must be recorded in the order of their seeds, so that the runs kept are the
+// first.
 func (p *ShardResult) record(n int, r *executor.Result) {
-	seed, keep := r.Scenario.Seed, n == 0
+	seed := r.Scenario.Seed
+	keep := n == 0
 	p.Hashes[n] = r.TraceHash
 	if r.Stuck != "" {
 		p.Stuck = append(p.Stuck, seed)
@@ -65,7 +86,9 @@ func (p *ShardResult) record(n int, r *executor.Result) {
 		keep = keep || isNew || len(p.Failed) <= maxFailures
 	case verdict.Unknown:
 		if r.Verdict.Vacuous != "" {
-			break // evidence is summed over all runs
+			// A run that merely tested nothing is not undecided, because other runs may
+			// make up for it. Summary.conclude judges the evidence of all runs together.
+			break
 		}
 		p.UndecidedCount++
 		if len(p.Undecided) < maxFailures {
@@ -78,12 +101,15 @@ func (p *ShardResult) record(n int, r *executor.Result) {
 	}
 }
 
-// propertyResult is the result of a property in the N-th run of a sweep.
+// A propertyResult is the result of checking one property, together with the run that it comes
+// from.
 type propertyResult struct {
 	verdict.Property
+	// N is the offset of the run's seed. It breaks ties between equally bad results.
 	N int `json:"n"`
 }
 
+// propertyResults pairs each of the properties with n, the offset of their run's seed.
 func propertyResults(n int, properties []verdict.Property) []propertyResult {
 	all := make([]propertyResult, len(properties))
 	for i, p := range properties {
@@ -92,25 +118,34 @@ func propertyResults(n int, properties []verdict.Property) []propertyResult {
 	return all
 }
 
-// mergeProperties keeps the worse result for each property. Ties go to the larger violation and then
-// to the earlier run, so the order of merging does not matter. Either list may be empty.
+// mergeProperties combines two lists of results, and returns the combined list, for which it reuses
+// a. For each property it keeps the worse result, with the sum of both results' violation counts
+// and evidence. The lists must have the same properties in the same order, unless one list is
+// empty.
 func mergeProperties(a, b []propertyResult) []propertyResult {
 	if len(a) == 0 || len(b) == 0 {
 		return append(a, b...)
 	}
 	for i := range a {
-		count, evidence := a[i].Count+b[i].Count, a[i].Plus(b[i].Evidence)
+		count := a[i].Count + b[i].Count
+		evidence := a[i].Plus(b[i].Evidence)
 		if worse(b[i], a[i]) {
 			a[i] = b[i]
 		}
-		a[i].Count, a[i].Evidence = count, evidence
+		a[i].Count = count
+		a[i].Evidence = evidence
 	}
 	return a
 }
 
-// worse reports whether b should replace a.
+// worse reports whether b is a worse result than a for the same property. Of two violations, the
+// one that lasted longer is worse. Any remaining tie goes to the earlier run, so that the order in
+// which results are merged does not matter.
 func worse(b, a propertyResult) bool {
-	if a.Informational != b.Informational { // a limitation ranks above a pass, and below all else
+	// An informational result, such as a known limitation of the lock, does not affect the verdict.
+	// It is worse than a pass, so that the summary shows it. It is better than a violation or an
+	// unknown result that does affect the verdict, so that it cannot hide one.
+	if a.Informational != b.Informational {
 		fails := func(p propertyResult) bool { return p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown }
 		if a.Informational {
 			return fails(b)
@@ -126,8 +161,8 @@ func worse(b, a propertyResult) bool {
 	return b.N < a.N
 }
 
-// Add adds the result of other seeds to p, which must come from NewShardResult. The order of adding
-// does not matter.
+// Add adds o, the result of other seeds, to p. p must come from NewShardResult. The order in which
+// results are added does not affect the summary.
 func (p *ShardResult) Add(o *ShardResult) {
 	maps.Copy(p.Hashes, o.Hashes)
 	maps.Copy(p.runs, o.runs)
@@ -144,7 +179,8 @@ func (p *ShardResult) Add(o *ShardResult) {
 	addCounters(&p.Counters, o.Counters)
 }
 
-// addMechanism merges m into the distinct mechanisms, and reports whether it is a new one.
+// addMechanism adds m to p.Mechanisms, and reports whether m is new. If the list already has a
+// mechanism with the same property and cause, m's seeds are counted toward that entry.
 func (p *ShardResult) addMechanism(m Mechanism) (isNew bool) {
 	for i := range p.Mechanisms {
 		if known := &p.Mechanisms[i]; known.Property == m.Property && known.Cause == m.Cause {
@@ -157,7 +193,8 @@ func (p *ShardResult) addMechanism(m Mechanism) (isNew bool) {
 	return true
 }
 
-// sort orders the lists by seed after calls of Add, and drops all but the first few undecided seeds.
+// sort orders the lists of p by seed, and drops all but the first few undecided seeds. It must be
+// called after the last call of Add.
 func (p *ShardResult) sort() {
 	slices.Sort(p.Stuck)
 	slices.Sort(p.Failed)
@@ -166,9 +203,11 @@ func (p *ShardResult) sort() {
 	slices.SortFunc(p.Mechanisms, func(a, b Mechanism) int { return cmp.Compare(a.First, b.First) })
 }
 
+// firstFew returns the first maxFailures seeds, or all of them if there are fewer.
 func firstFew(seeds []uint64) []uint64 { return seeds[:min(len(seeds), maxFailures)] }
 
-// shown returns the seeds whose runs the summary has. first is the sweep's first seed.
+// shown returns the seeds whose complete runs the summary of p includes. A seed may occur more than
+// once. first is the sweep's first seed.
 func (p *ShardResult) shown(first uint64) []uint64 {
 	var seeds []uint64
 	if _, ran := p.Hashes[0]; ran {
@@ -181,7 +220,7 @@ func (p *ShardResult) shown(first uint64) []uint64 {
 	return seeds
 }
 
-// runsOf returns the kept runs of the given seeds.
+// runsOf returns the runs of the given seeds from p.runs.
 func (p *ShardResult) runsOf(seeds []uint64) []*executor.Result {
 	var runs []*executor.Result
 	for _, seed := range seeds {
@@ -190,13 +229,20 @@ func (p *ShardResult) runsOf(seeds []uint64) []*executor.Result {
 	return runs
 }
 
-// summary returns p as a Summary. p must be sorted, and have the runs that are shown. first is the
-// scenario of the first seed.
+// summary converts p to a Summary, whose verdict is not yet set. p must be sorted, and p.runs must
+// have the runs of all seeds that p.shown returns. first is the scenario of the sweep's first seed.
 func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
-		Base: first, Seeds: len(p.Hashes), Coverage: p.Coverage, Latencies: p.Latencies, Counters: p.Counters,
-		Sample: p.runs[first.Seed], Failures: p.Failures(), Failed: len(p.Failed),
-		Undecided: p.runsOf(p.Undecided), UndecidedCount: p.UndecidedCount,
+		Base:           first,
+		Seeds:          len(p.Hashes),
+		Coverage:       p.Coverage,
+		Latencies:      p.Latencies,
+		Counters:       p.Counters,
+		Sample:         p.runs[first.Seed],
+		Failures:       p.Failures(),
+		Failed:         len(p.Failed),
+		Undecided:      p.runsOf(p.Undecided),
+		UndecidedCount: p.UndecidedCount,
 	}
 	for _, m := range p.Mechanisms {
 		m.Run = p.runs[m.First]
@@ -205,6 +251,8 @@ func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	for _, p := range p.Properties {
 		s.Properties = append(s.Properties, p.Property)
 	}
+	// Combine the trace hashes in the order of their seeds, in the manner of the FNV-1a hash, whose
+	// 64-bit prime is the multiplier. An offset without a hash is a seed that was skipped.
 	for n := range s.Seeds {
 		hash, ran := p.Hashes[n]
 		s.HashOfHashes = (s.HashOfHashes ^ hash) * 0x100000001b3
@@ -213,6 +261,7 @@ func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	return s
 }
 
+// addCounters adds each counter of o to the same counter of c.
 func addCounters(c *executor.Counters, o executor.Counters) {
 	c.StoreOps += o.StoreOps
 	c.Events += o.Events

@@ -1,5 +1,9 @@
 package search
 
+// This file lets several processes share a sweep. Each process runs shards, which are ranges of
+// consecutive seeds, with RunShard. One process adds up their results with ShardResult.Add, and
+// passes the sum to Merge.
+
 import (
 	"context"
 	"fmt"
@@ -7,8 +11,9 @@ import (
 	"slices"
 )
 
-// RunShard runs the given number of seeds, starting at offset from. If ctx ends first, it returns the
-// cause.
+// RunShard runs one shard of the sweep: the given number of seeds, beginning with the seed
+// sw.First+from. If ctx ends before all of them have run, RunShard returns no result, and
+// context.Cause(ctx) as the error.
 func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, error) {
 	if err := sw.validate(); err != nil {
 		return nil, err
@@ -26,11 +31,15 @@ func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, er
 	return p, nil
 }
 
-// TooManyStuck reports whether a sweep should stop after this many stuck runs.
+// TooManyStuck reports whether a sweep should stop after the given number of stuck runs. It lets a
+// caller that hands out shards apply the same limit as [Sweep.Run].
 func TooManyStuck(stuck int) bool { return stuck >= maxStuck }
 
-// Differs returns the lowest seed for which both shards have different trace hashes. first is the
-// sweep's first seed.
+// Differs compares two results of the same seeds, to detect a simulation that is not deterministic.
+// It returns the lowest seed whose trace hashes differ, with the hash in p and the other hash in o.
+// differs is false if there is no such seed. first is the sweep's first seed.
+//
+// Stuck runs are not compared, because their hashes depend on the speed of the host.
 func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other uint64, differs bool) {
 	seed = math.MaxUint64
 	for n, h := range p.Hashes {
@@ -39,27 +48,33 @@ func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other u
 			continue
 		}
 		if oh, ran := o.Hashes[n]; ran && oh != h && at <= seed {
-			seed, hash, other, differs = at, h, oh, true
+			seed = at
+			hash, other = h, oh
+			differs = true
 		}
 	}
 	return seed, hash, other, differs
 }
 
-// Merge returns the summary of a sweep that was run in shards, given their sum. It equals the summary
-// from Run, except that Counters.Wall is the sum over the shards.
+// Merge returns the summary of a sweep that was run in shards. shards is the sum of their results;
+// see [ShardResult.Add]. The summary is the same as [Sweep.Run] would return, except that
+// Counters.Wall is the sum of the shards' times.
 func (sw Sweep) Merge(ctx context.Context, shards *ShardResult) (*Summary, error) {
 	if err := sw.validate(); err != nil {
 		return nil, err
 	}
 	shards.sort()
-	// An interrupted sweep reports its failures too, and these few runs are quick.
+	// Rerun even if ctx has ended, because an interrupted sweep must still report its failures.
+	// There are only a few runs to repeat, so they do not take long.
 	if err := sw.rerun(context.WithoutCancel(ctx), shards); err != nil {
 		return nil, err
 	}
 	return sw.complete(ctx, shards, len(shards.Hashes) == sw.Seeds)
 }
 
-// rerun simulates the runs that the summary of p shows, and of which p has only the seeds.
+// rerun simulates again the runs that the summary of p shows but that p lacks, because a shard from
+// another process has only their seeds. It stores the runs in p. It returns an error if a run has a
+// different trace hash than it had in its shard, because it is then not the same run.
 func (sw *Sweep) rerun(ctx context.Context, p *ShardResult) error {
 	for _, seed := range p.shown(sw.First) {
 		if p.runs[seed] != nil {

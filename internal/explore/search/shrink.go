@@ -1,5 +1,8 @@
 package search
 
+// This file shrinks a failing simulated run. It simplifies the scenario one step at a time,
+// simulates each candidate, and keeps the step if the run still fails in the same way.
+
 import (
 	"cmp"
 	"context"
@@ -14,37 +17,47 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The maximum number of runs for shrinking a plan: of one run, and of each mechanism of a sweep.
-// Each takes some milliseconds.
+// Limits on the number of simulated runs that are spent on shrinking a list of faults. Each run
+// takes a few milliseconds.
 const (
-	shrinkBudget      = 600
+	// shrinkBudget is the limit when a single run is shrunk.
+	shrinkBudget = 600
+	// sweepShrinkBudget is the limit for each of the several runs that a sweep may shrink.
 	sweepShrinkBudget = 400
 )
 
-// Shrink searches for the smallest scenario that violates the same property as r, with the same cause
-// or lack of one. It tries fewer and shorter faults, a shorter run, fewer clients and a simpler
-// variant. It returns a failing run, which may have a different seed. r must be a simulated run of
-// subject.
+// Shrink searches for the smallest scenario that fails in the same way as r, which must be a
+// simulated run of subject. The same way means that the same property is violated and, if that
+// property is mutual exclusion, that Result.Cause is the same.
+//
+// Shrink tries fewer and shorter faults, fewer clients, a shorter run, fewer features of the
+// subject, and a simpler simulated store. It returns the smallest failing run that it found, which
+// may have a different seed than r. If r did not fail or got stuck, Shrink returns r.
 func Shrink(ctx context.Context, subject subjects.Subject, r *executor.Result) (*executor.Result, error) {
 	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget})
 }
 
 type shrinkOptions struct {
-	// planRuns limits the runs spent on the plan.
+	// planRuns is the greatest number of runs to spend on shrinking the plan, which is the list of
+	// faults.
 	planRuns int
-	// keepFault keeps at least one fault, because a failure without any would be a different bug.
+	// keepFault makes the plan keep at least one fault. It is for reproducing a race that needs a
+	// fault, where a failure without any fault would be a different bug.
 	keepFault bool
 }
 
+// shrink is Shrink with options.
 func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, opts shrinkOptions) (*executor.Result, error) {
 	if r.Stuck != "" {
-		return r, nil // every failing run would leak a goroutine
+		return r, nil // each candidate that got stuck too would leak a goroutine
 	}
 	broken := brokenProperty(r)
 	if broken == "" {
 		return r, nil
 	}
 	best := r
+	// try simulates s, and reports whether it fails in the same way as r. If so, the run becomes
+	// best.
 	try := func(s scenario.Scenario) bool {
 		lacksFault := opts.keepFault && len(s.Plan) == 0
 		if ctx.Err() != nil || lacksFault || s.ValidateFor(subject) != nil {
@@ -59,11 +72,13 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 			return false
 		}
 		if broken == verdict.MutualExclusion && again.Cause != r.Cause {
-			return false // it would be another bug
+			return false // a different cause means a different bug
 		}
 		best = again
 		return true
 	}
+
+	// Try no faults at all, and otherwise remove and shorten the faults one by one.
 	s := best.Scenario
 	s.Plan = nil
 	if !tryFresh(s, try) {
@@ -74,14 +89,15 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 			return try(smaller)
 		})
 	}
-	// Reduce the clients before the duration: with fewer clients the run is a different one, and
-	// a long run is more likely to fail again.
+	// Find the fewest clients that fail. Do this before shortening the run, because a run with fewer
+	// clients takes a different course, and a long run has more chances to fail again.
 	s = best.Scenario
 	for n := 2; n < s.Clients && n <= fewClients; n++ {
 		if tryFresh(withClients(s, n), try) {
 			break
 		}
 	}
+	// Shorten the run, drop further clients one at a time, and simplify the rest of the scenario.
 	s = best.Scenario
 	for s.Duration > s.TTL && tryShorter(s, try) {
 		s = best.Scenario
@@ -91,14 +107,17 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 	}
 	shrinkFeatures(best.Scenario, try)
 	shrinkVariant(best.Scenario, try)
+	// Simulate the best run once more, to record the requests that led to its violation.
 	return random.Explain(ctx, subject, best), ctx.Err()
 }
 
-// freshSeeds is the number of seeds with which Shrink looks for a failure without faults. A race
-// need not occur again with the same seed if anything else has changed.
+// freshSeeds is the number of seeds that tryFresh tries for a scenario without faults. One seed is
+// not enough, because any change to a scenario changes the timing of the run, and the race may then
+// occur only with another seed.
 const freshSeeds uint64 = 10
 
-// tryFresh tries s, and if it has no faults, other seeds too.
+// tryFresh reports whether try accepts s. If s has no faults, tryFresh also tries s with the seeds
+// that follow its own, until try accepts one.
 func tryFresh(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	if len(s.Plan) > 0 {
 		return try(s)
@@ -112,10 +131,12 @@ func tryFresh(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	return false
 }
 
-// fewClients is the number of clients up to which Shrink tries from two upwards.
+// fewClients limits the work that shrink does for a scenario with many clients. shrink counts up
+// from two clients only as far as this number, and simplifies the individual settings of only this
+// many clients.
 const fewClients = 8
 
-// withClients returns s with its first n clients.
+// withClients returns a copy of s that has only its first n clients.
 func withClients(s scenario.Scenario, n int) scenario.Scenario {
 	s.Clients = n
 	if len(s.Leases) > 0 {
@@ -124,13 +145,14 @@ func withClients(s scenario.Scenario, n int) scenario.Scenario {
 	return s
 }
 
-// tryShorter tries a run of three quarters of the length.
+// tryShorter reports whether try accepts s with its duration cut to three quarters.
 func tryShorter(s scenario.Scenario, try func(scenario.Scenario) bool) bool {
 	s.Duration = s.Duration / 4 * 3
 	return try(s)
 }
 
-// shrinkFeatures removes the subject's features one by one, and keeps each change that try accepts.
+// shrinkFeatures removes the entries of s.Features, which are the optional features that the
+// subject uses in the run, one by one. It keeps each removal that try accepts.
 func shrinkFeatures(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	for i := len(s.Features) - 1; i >= 0; i-- {
 		simpler := s
@@ -141,7 +163,9 @@ func shrinkFeatures(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	}
 }
 
-// shrinkVariant turns off the features of s.World one by one, and keeps each change that try accepts.
+// shrinkVariant simplifies s.World, which selects optional behaviors of the simulated store and
+// scheduler, such as delayed watches. It turns the behaviors off one by one, and keeps each change
+// that try accepts.
 func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	if s.World == nil {
 		return
@@ -165,6 +189,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 			func(v *scenario.Variant) { v.Clients[i].Distance = 0 })
 	}
 	for _, simplify := range steps {
+		// Change a copy, because the scenarios of earlier runs share s.World.
 		variant := *s.World
 		variant.Clients = slices.Clone(variant.Clients)
 		simplify(&variant)

@@ -1,5 +1,8 @@
 package search
 
+// This file has the summary of a sweep, and decides its verdict. Finding no violation is not enough
+// for the verdict ok: the runs must also have put the lock to the test; see vacuous.
+
 import (
 	"cmp"
 	"fmt"
@@ -13,66 +16,91 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Summary is the result of many runs of one scenario with different seeds.
+// A Summary is the result of many runs of one scenario with different seeds.
 type Summary struct {
-	Base  scenario.Scenario // with the first seed's plan
-	Seeds int               // number of runs
-	// Requested is the number of runs requested; 0 for a sweep with a time budget.
+	// Base is the scenario of the first seed, including the faults that were drawn for that seed.
+	Base scenario.Scenario
+	// Seeds is the number of runs that finished.
+	Seeds int
+	// Requested is the number of runs that were asked for. It is 0 if only a time budget limited
+	// the sweep.
 	Requested int
-	// Groups lists the fault kinds of each scenario in Sweep.Rotation.
+	// Groups has, for each scenario in Sweep.Rotation, the kinds of fault that the scenario
+	// injects. It is nil if the sweep has no rotation.
 	Groups [][]fault.Effect
-	// Verdict is the worst of all runs, and Properties the worst result for each property, with
-	// the sum of its evidence.
-	Verdict    verdict.Status
+	// Verdict is the worst verdict of all runs. It is unknown instead of ok if the runs were
+	// vacuous or the sweep was interrupted.
+	Verdict verdict.Status
+	// Properties has the worst result of each property, with the property's evidence summed over
+	// all runs.
 	Properties []verdict.Property
-	// Coverage has counts only. The durations are in Latencies.
-	Coverage  linearizability.Coverage
+	// Coverage counts what happened in the runs, such as grants and takeovers. Its lists of
+	// durations are empty.
+	Coverage linearizability.Coverage
+	// Latencies has the durations that Coverage leaves out, as histograms.
 	Latencies Latencies
-	Counters  executor.Counters
-	// HashOfHashes is a hash of all trace hashes in the order of the seeds.
+	// Counters has the total work and time of the runs.
+	Counters executor.Counters
+	// HashOfHashes is a hash of all trace hashes in the order of their seeds, so two sweeps with
+	// the same value made the same runs. It is 0 for a sweep that was interrupted or has Gaps.
 	HashOfHashes uint64
-	// Sample is the run of the first seed.
+	// Sample is the run of the first seed, or nil if that run did not finish.
 	Sample *executor.Result
-	// Failures are the first few failing runs, by seed. Failed is the total number.
+	// Failures has the first few failing runs, in the order of their seeds. With Sweep.Shrink, the
+	// first element is replaced by the simplest shrunk run.
 	Failures []*executor.Result
-	Failed   int
-	// Gaps reports whether the sweep skipped seeds below the highest one it ran. Which ones depends on
-	// the timing of its workers.
+	// Failed is the total number of failing runs.
+	Failed int
+	// Gaps reports that the sweep did not finish some seeds below the highest seed that it
+	// finished. This happens when a sweep stops early while several workers are running.
 	Gaps bool
-	// Mechanisms are the distinct ways in which runs failed, ordered by first seed.
+	// Mechanisms lists the distinct ways in which runs failed, ordered by the first seed of each.
 	Mechanisms []Mechanism
-	// Undecided are the first few runs with an unknown verdict, by seed. UndecidedCount is the
-	// total number.
-	Undecided      []*executor.Result
+	// Undecided has the first few runs whose verdict is unknown, in the order of their seeds.
+	Undecided []*executor.Result
+	// UndecidedCount is the total number of undecided runs.
 	UndecidedCount int
-	// Vacuous says why an ok would prove nothing, or is "".
+	// Vacuous is the reason why the runs prove nothing although they found no violation, such as
+	// "the lock was never granted". It is "" if there is no such reason.
 	Vacuous string
-	// Interrupted reports that not all seeds were run. The verdict is then never ok.
+	// Interrupted reports that the context ended before all seeds had run. The verdict is then
+	// never ok.
 	Interrupted bool
 }
 
 // Summarize returns the summary of a single run.
 func Summarize(r *executor.Result) *Summary {
 	s := &Summary{
-		Base: r.Scenario, Seeds: 1, Requested: 1, Properties: r.Verdict.Properties,
-		Coverage: withoutDurations(r.Coverage), Latencies: LatenciesOf(&r.Coverage), Counters: r.Counters,
-		HashOfHashes: r.TraceHash, Interrupted: r.Interrupted, Sample: r,
+		Base:         r.Scenario,
+		Seeds:        1,
+		Requested:    1,
+		Properties:   r.Verdict.Properties,
+		Coverage:     withoutDurations(r.Coverage),
+		Latencies:    LatenciesOf(&r.Coverage),
+		Counters:     r.Counters,
+		HashOfHashes: r.TraceHash,
+		Interrupted:  r.Interrupted,
+		Sample:       r,
 	}
 	switch r.Verdict.Verdict {
 	case verdict.Violation:
-		s.Failures, s.Failed = []*executor.Result{r}, 1
+		s.Failures = []*executor.Result{r}
+		s.Failed = 1
 	case verdict.Unknown:
-		s.Undecided, s.UndecidedCount = []*executor.Result{r}, 1
+		s.Undecided = []*executor.Result{r}
+		s.UndecidedCount = 1
 	}
 	s.conclude()
 	return s
 }
 
-// conclude sets the verdict from the properties. If the runs were vacuous or interrupted, it
-// is unknown instead of ok.
+// conclude sets s.Verdict from s.Properties. If the runs were interrupted or vacuous, the verdict
+// is unknown instead of ok. For vacuous runs, conclude also sets s.Vacuous.
 func (s *Summary) conclude() {
 	status, unchecked := verdict.Conclude(s.Properties)
 	s.Verdict = status
+	// If a property is violated or undecided, that settles the verdict, however little else the
+	// runs tested.
 	if status != verdict.OK && unchecked == "" {
 		return
 	}
@@ -86,18 +114,25 @@ func (s *Summary) conclude() {
 	}
 }
 
-// fullCoverageSeeds is the number of simulated runs from which a sweep must cover every situation.
-// Smaller sweeps need only contention and a takeover.
+// fullCoverageSeeds is the number of seeds from which a simulated sweep must also have met the
+// rarer situations that its scenario provokes: an expired lease, a notice of loss, and an
+// unanswered request. A smaller sweep could miss those by chance, so it need only show contention
+// and a takeover.
 const fullCoverageSeeds = 50
 
-// vacuous returns why a summary without a violation proves nothing, or "".
+// vacuous returns the reason why the runs of s prove nothing although they found no violation, or
+// "" if they did test the lock. Runs prove nothing if a situation that the scenario is meant to
+// provoke never occurred.
 func vacuous(s *Summary) string {
-	c, simulated := s.Coverage, s.Base.Backend == scenario.BackendSim
+	c := s.Coverage
+	simulated := s.Base.Backend == scenario.BackendSim
 	if c.Grants == 0 {
 		return "the lock was never granted"
 	}
 	if simulated && s.Seeds == 1 {
-		return "" // a replay claims nothing about other runs
+		// A single simulated run is a replay of one seed. Its verdict is about that run alone,
+		// so the run need not have covered anything more.
+		return ""
 	}
 	if c.Accesses == 0 {
 		return "every lease was over before its holder could use it; check the unit and clock of its validity"
@@ -109,8 +144,12 @@ func vacuous(s *Summary) string {
 	if s.Sample != nil {
 		promises = s.Sample.Params.Promises
 	}
+	// abandons says that the workload sometimes stops renewing a lease and lets it expire.
 	abandons := promises.RenewalOff && s.Base.Workload.Abandon > 0
+	// endsLeases says that crashes or faults should have ended a lease in at least one of several
+	// runs.
 	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
+	// enough says that the rarer situations can be expected too; see fullCoverageSeeds.
 	enough := !simulated || s.Seeds >= fullCoverageSeeds
 	for _, need := range []struct {
 		what           string
@@ -119,7 +158,11 @@ func vacuous(s *Summary) string {
 		{"lease expired", enough && abandons, c.Expired > 0},
 		{"lock was taken over", abandons || endsLeases, c.Takeovers > 0},
 		{"holder was told of a loss", enough && abandons && promises.LossNotice, c.Lost > 0},
-		{"request went unanswered", enough && simulated && slices.ContainsFunc(s.Base.Kinds, losesReplies), s.Counters.Indefinite > 0},
+		{
+			"request went unanswered",
+			enough && simulated && slices.ContainsFunc(s.Base.Kinds, losesReplies),
+			s.Counters.Indefinite > 0,
+		},
 	} {
 		if need.expected && !need.seen {
 			return fmt.Sprintf("no %s in %d runs", need.what, s.Seeds)
@@ -147,19 +190,23 @@ func losesReplies(k fault.Effect) bool {
 	return false
 }
 
-// Mechanism is one way in which a lock failed in a sweep. Runs with the same mechanism differ only in
-// times and clients.
+// A Mechanism is one way in which a lock failed in a sweep. Failing runs have the same mechanism if
+// they violate the same property with the same cause, so that a report can show one run for each
+// bug instead of one for each seed.
 type Mechanism struct {
-	// Property is the violated property.
+	// Property is the name of the violated property.
 	Property string
-	// Cause is the runs' Result.Cause, which may be empty.
+	// Cause is the executor.Result.Cause that the runs share. It is empty if no cause was
+	// established.
 	Cause string
-	// Seeds is the number of runs that failed in this way, First the seed of the first, and Run that run.
+	// Seeds is the number of runs that failed in this way.
 	Seeds int
+	// First is the lowest seed that failed in this way.
 	First uint64
-	Run   *executor.Result `json:"-"`
-	// Shrunk is the smallest run found that fails in the same way. It is nil unless Sweep.Shrink is
-	// set.
+	// Run is the run of the seed First. It is set only in a Summary.
+	Run *executor.Result `json:"-"`
+	// Shrunk is the smallest run that shrinking found to fail in the same way. It is nil unless
+	// Sweep.Shrink is set, and only the first few mechanisms of a sweep are shrunk.
 	Shrunk *executor.Result `json:"-"`
 }
 

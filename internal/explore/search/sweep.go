@@ -1,5 +1,8 @@
 package search
 
+// This file runs a sweep. Workers take seeds from a queue, draw a scenario for each seed and run
+// it. Their results are added up (merge.go) and become a Summary (summary.go).
+
 import (
 	"cmp"
 	"context"
@@ -20,48 +23,63 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxStuck is the number of stuck runs after which a sweep stops. Each leaks a goroutine that may keep
-// a CPU busy.
+// maxStuck is the number of stuck runs after which a sweep stops. A run is stuck if the subject's
+// code blocks or loops without returning to the simulator. The limit is low because each stuck run
+// leaks a goroutine, which may keep a CPU busy.
 const maxStuck = 3
 
-// Sweep runs one scenario, simulated or live, with the seeds First, First+1 and so on. Each seed gets
-// its own fault plan.
+// A Sweep runs one scenario, in the simulator or on a real server, with the seeds First, First+1
+// and so on. Each seed gets its own random plan of faults, unless FixedPlan is set.
 type Sweep struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
-	Base    scenario.Scenario
-	// Backends must contain the backend of Base, unless that is scenario.BackendSim.
+	// Base has the settings that all runs share, and the kinds of fault from which their plans are
+	// drawn.
+	Base scenario.Scenario
+	// Backends lists the kinds of server that are available. It must include the backend of Base,
+	// unless that is scenario.BackendSim.
 	Backends []backend.Kind
-	First    uint64
-	// Seeds is the number of seeds. It may be 0 if Budget is set, to run as many as fit.
+	// First is the first seed.
+	First uint64
+	// Seeds is the number of seeds to run. If Budget is set, Seeds may be 0, which runs as many
+	// seeds as fit into the budget.
 	Seeds int
-	// Budget, if not 0, is the wall-clock time after which no more runs start. It affects only the
-	// number of seeds.
+	// Budget, if not 0, is the real time after which the sweep starts no more runs. It affects how
+	// many seeds are run, but never the outcome of a run.
 	Budget time.Duration
-	// Rotation, if set, replaces Base: the seeds use these scenarios round-robin. A sweep that ends
-	// because of its Budget has run each of them equally often.
+	// Rotation, if not empty, replaces Base with several scenarios, which the seeds use in turn.
+	// When the Budget runs out, the sweep still finishes the current pass through Rotation, so that
+	// each scenario has run equally often.
 	Rotation []scenario.Scenario
-	// ClockRatePPM, if not 0, is the rate of every clock-rate fault.
+	// ClockRatePPM, if not 0, replaces the random size of every fault that makes a clock run fast
+	// or slow. It is in parts per million.
 	ClockRatePPM int64
-	// FixedPlan makes every seed use Base.Plan.
+	// FixedPlan makes every seed inject the faults of Base.Plan, instead of drawing its own.
 	FixedPlan bool
 	// Workers is the number of concurrent runs. The default is 1.
 	Workers int
 	// StopAfter, if not 0, stops the sweep after this many failing runs.
 	StopAfter int
-	// Shrink makes the sweep shrink the first run of each mechanism, at a cost of a few hundred runs
-	// each. The simplest result replaces the first failure. A sweep of one seed is not shrunk.
+	// Shrink makes a simulated sweep shrink the first run of each of the first few mechanisms (see
+	// [Mechanism]), which costs a few hundred runs each. The shrunk run with the fewest faults
+	// replaces Summary.Failures[0]. A sweep of one seed is not shrunk.
 	Shrink bool
-	// Progress, if set, is called after each seed with the numbers of finished and failed seeds.
+	// Progress, if not nil, is called after each run with the numbers of finished and failed runs
+	// so far. Several workers may call it at the same time.
 	Progress func(done, failed int)
 
-	budgetExpired func() bool // replaces Budget in tests
-	// StuckAfter is sim.Config.StuckAfter, for tests.
+	// budgetExpired lets a test decide when the time budget has run out, instead of setting Budget.
+	budgetExpired func() bool
+	// stuckAfter lets a test shorten the real time after which a run counts as stuck; see
+	// sim.Config.StuckAfter. Zero means the default.
 	stuckAfter time.Duration
 }
 
-// Run runs the sweep until it is done or ctx ends, and summarizes the finished runs. It returns an
-// error if repeating a failed run gives a different trace hash, which is a bug in the simulator.
+// Run runs the sweep until it is done or ctx ends, and summarizes the runs that have finished. A
+// violation is not an error, but is reported in the summary.
+//
+// Run simulates each failing seed twice, and returns an error if the trace hashes differ, because
+// the simulator is then not deterministic and the failure could not be replayed.
 func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 	if err := sw.validate(); err != nil {
 		return nil, err
@@ -72,13 +90,15 @@ func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
 		return nil, err
 	}
 	if !scenario.Simulated(sw.base(0).Backend) {
+		// Runs on a real server mostly wait, so their CPU time says nothing.
 		p.Counters.CPUTime = 0
 	}
 	return sw.complete(ctx, p, len(p.Hashes) == seeds.limit)
 }
 
-// runWorkers runs seeds until the queue is empty, ctx ends, or enough have failed. It returns the
-// sorted sum of the workers' results.
+// runWorkers runs the seeds of the queue on sw.Workers goroutines, and returns the sorted sum of
+// their results. It stops early, without an error, if the context ends or if too many runs have
+// failed or got stuck.
 func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResult, error) {
 	watch := stopwatch.Start()
 	ctx, cancel := context.WithCancelCause(outer)
@@ -88,7 +108,8 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 	var workers sync.WaitGroup
 	for i := range results {
 		results[i] = NewShardResult()
-		workers.Go(func() { // ends when there are no more seeds, or with ctx; awaited below
+		// The worker ends when the queue is empty or ctx ends. workers.Wait below waits for it.
+		workers.Go(func() {
 			for ctx.Err() == nil {
 				n, more := seeds.take()
 				if !more {
@@ -100,7 +121,7 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 					return
 				}
 				if ctx.Err() != nil {
-					return // the checkers may have been interrupted, so do not count it
+					return // drop the run, because its check may have been cut short
 				}
 				results[i].record(n, r)
 				if r.Stuck != "" && stuck.Add(1) >= maxStuck {
@@ -118,6 +139,7 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 		})
 	}
 	workers.Wait()
+	// Any cause other than an early stop or the end of the caller's context is the error of a run.
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, errStopped) && !errors.Is(cause, context.Cause(outer)) {
 		return nil, cause
 	}
@@ -130,13 +152,18 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 	return all, nil
 }
 
-// complete returns the summary of p, unless that shows a set-up error. finished reports whether all seeds were run.
+// complete turns p, the sorted result of the sweep's runs, into the final summary: it shrinks
+// failures if the sweep asks for that, and sets the verdict. finished reports whether all seeds
+// were run. complete returns an error instead if the outcome is caused by a mistake in the set-up,
+// such as a faulty adapter, and not by the lock.
 func (sw *Sweep) complete(ctx context.Context, p *ShardResult, finished bool) (*Summary, error) {
 	first, err := sw.draw(0)
 	if err != nil {
 		return nil, err
 	}
 	s := p.summary(first)
+	// Check the set-up with the most telling run: the first failing run, or else the first
+	// undecided run, or else the run of the first seed.
 	if r := slices.Concat(s.Failures, s.Undecided, []*executor.Result{s.Sample})[0]; r != nil {
 		if err := random.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends); err != nil {
 			return nil, err
@@ -149,18 +176,24 @@ func (sw *Sweep) complete(ctx context.Context, p *ShardResult, finished bool) (*
 	}
 	s.Interrupted = ctx.Err() != nil && !finished
 	if s.Interrupted || s.Gaps {
-		s.HashOfHashes = 0 // it would depend on which seeds were run
+		// The set of seeds that finished is a matter of timing, so the hash could not be
+		// reproduced.
+		s.HashOfHashes = 0
 	}
 	s.conclude()
 	return s, nil
 }
 
-// shrink sets Mechanism.Shrunk for the first few mechanisms, until ctx ends.
+// shrink does the work of Sweep.Shrink. It sets Mechanism.Shrunk for the first few mechanisms of s,
+// and replaces s.Failures[0] with the shrunk run that has the fewest faults. It gives up when ctx
+// ends.
 func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 	if !sw.Shrink || !scenario.Simulated(s.Base.Backend) {
 		return
 	}
-	if s.Seeds == 1 && len(s.Failures) > 0 { // the caller asked for exactly this run
+	// A caller that runs a single seed wants to see exactly that run. So do not shrink it, and only
+	// add the requests that led to its violation.
+	if s.Seeds == 1 && len(s.Failures) > 0 {
 		s.Sample = random.Explain(ctx, sw.Subject, s.Sample)
 		s.Failures[0] = s.Sample
 		return
@@ -199,7 +232,8 @@ func (sw *Sweep) validate() error {
 	return nil
 }
 
-// base returns the scenario from which the n-th seed is drawn.
+// base returns the scenario on which the run of the seed at offset n is based: sw.Base, or an entry
+// of sw.Rotation.
 func (sw *Sweep) base(n int) scenario.Scenario {
 	if len(sw.Rotation) == 0 {
 		return sw.Base
@@ -207,14 +241,21 @@ func (sw *Sweep) base(n int) scenario.Scenario {
 	return sw.Rotation[n%len(sw.Rotation)]
 }
 
-// seedQueue hands out the indexes of a sweep's seeds.
+// A seedQueue hands out seeds to the workers, in ascending order, as offsets from the sweep's first
+// seed. It is safe for concurrent use.
 type seedQueue struct {
-	mu          sync.Mutex
-	next, limit int
-	round       int
-	expired     func() bool
+	mu sync.Mutex
+	// next is the offset to hand out next.
+	next int
+	// limit is the offset at which the queue ends. It is lowered to next when the time budget runs out.
+	limit int
+	// round is the number of seeds in one pass through Sweep.Rotation, or 1 without a rotation.
+	round int
+	// expired reports whether the time budget has run out. It is nil if there is no budget.
+	expired func() bool
 }
 
+// newQueue returns a queue of all seeds of the sweep. The time budget begins now.
 func (sw *Sweep) newQueue() *seedQueue {
 	q := &seedQueue{limit: cmp.Or(sw.Seeds, math.MaxInt), round: max(1, len(sw.Rotation)), expired: sw.budgetExpired}
 	if sw.Budget > 0 {
@@ -224,8 +265,10 @@ func (sw *Sweep) newQueue() *seedQueue {
 	return q
 }
 
-// take returns the next index. The time budget lowers the limit only between rounds, and never before
-// the first.
+// take returns the offset of the next seed. more is false if there are no more seeds.
+//
+// The time budget is checked only between rounds, so that each scenario of a rotation runs equally
+// often. It is not checked before the first round, so that even a tiny budget gives a result.
 func (q *seedQueue) take() (n int, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -243,6 +286,8 @@ func (sw *Sweep) Scenario(seed uint64) (scenario.Scenario, error) {
 	return sw.draw(int(seed - sw.First))
 }
 
+// draw returns the complete scenario for the seed at offset n, with the faults and the other random
+// choices that follow from the seed.
 func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
 	seed := sw.First + uint64(n)
 	if seed < sw.First {
@@ -260,7 +305,9 @@ func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
 	return s, s.ValidateFor(sw.Subject)
 }
 
-// runSeed runs the n-th seed. It repeats a failed simulation, to verify that it replays.
+// runSeed runs the seed at offset n. If a simulated run fails, runSeed simulates it a second time,
+// and returns an error unless the trace hashes match. A failure is thus reported only if the user
+// can replay it.
 func (sw *Sweep) runSeed(ctx context.Context, n int) (*executor.Result, error) {
 	s, err := sw.draw(n)
 	if err != nil {
@@ -275,6 +322,8 @@ func (sw *Sweep) runSeed(ctx context.Context, n int) (*executor.Result, error) {
 		r.Seeded = s.Seeded(sw.Subject)
 		return r, nil
 	}
+	// Seeded says that the command line can reproduce the run from its seed. Finding that out means
+	// drawing the scenario again, so it is skipped for a run that passed.
 	r.Seeded = r.Verdict.Verdict != verdict.OK && r.Scenario.Seeded(sw.Subject)
 	if r.Interrupted || r.Verdict.Verdict != verdict.Violation || r.Stuck != "" {
 		return r, nil
@@ -290,4 +339,6 @@ func (sw *Sweep) runSeed(ctx context.Context, n int) (*executor.Result, error) {
 	return r, nil
 }
 
+// errStopped is the cause with which runWorkers cancels its workers when enough runs have failed or
+// got stuck. It is never returned to the caller.
 var errStopped = errors.New("sweep stopped early")
