@@ -1,5 +1,12 @@
 package safety
 
+// This file has rule 1, mutual exclusion. It checks that holds do not overlap, that fencing tokens
+// rise, and that a former holder does not act as if it still had the lock.
+//
+// Some overlaps are beyond the control of a lock. For example, a paused client cannot know that its
+// lease has expired if the lock gives it no deadline. Such a hold has an excuse: a time from which
+// it may overlap other holds. Its client is then called a stale holder.
+
 import (
 	"cmp"
 	"fmt"
@@ -23,23 +30,32 @@ var exclusionRules = []timeline.Rule{
 	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
 }
 
-// MutualExclusion asks porcupine whether the holds of each lock are linearizable. If they are not, it
-// asks again with their excuses. The overlap is then a limitation, or else a violation.
+// MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
+// linearizability checker, porcupine, about the holds as they were recorded. If they overlap, it
+// asks again, and lets each hold end at its excuse. An overlap that remains is a violation, and an
+// overlap that disappears is a limitation.
 func MutualExclusion(p *timeline.Pass) {
-	count := 0 // of the grants that overlap, in locks with a violation
+	count := 0 // the grants that were made while the lock was full, in all locks with a violation
 	for lock := range p.Holds {
 		holds := Holds(p, lock)
-		cases, excess := len(holds), 0
+
+		// Count how often the lock was put to the test. For a library, a case is an acquire that
+		// found the lock full. The acquires of a replica are not visible, so each hold is a case.
+		cases := len(holds)
+		excess := 0
 		if !p.IsApplication() {
 			cases, excess = p.Contention(ExcusingModel(p), p.Index.Locks[lock], holds)
 		}
 		p.Tally[index.NotExempt] += cases
+
 		overlap := conflict(p, model.Lock{Permits: p.Permits()}, holds, RecordedEnd(p))
 		if overlap == nil {
 			continue
 		}
+		// A lock that promises FencedOnly has declared that its holds may overlap.
 		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
-			p.Symptoms, count = append(p.Symptoms, describeOverlap(p, unexcused)), count+max(1, excess)
+			p.Symptoms = append(p.Symptoms, describeOverlap(p, unexcused))
+			count += max(1, excess)
 		} else {
 			p.Symptoms = append(p.Symptoms, limitation(p, overlap))
 		}
@@ -49,7 +65,9 @@ func MutualExclusion(p *timeline.Pass) {
 	}
 }
 
-// conflict returns holds that are not linearizable, or nil. If porcupine cannot tell, it reports that.
+// conflict returns some of the holds that together contradict the model m, or nil if the holds are
+// linearizable. The function end gives the time at which each hold ends. If the search for a
+// linearization gives up, conflict adds an undecided symptom to p.
 func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration) []*index.Hold {
 	found, err := p.Conflict(m, holds, end)
 	if err != nil {
@@ -61,8 +79,9 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 	return found
 }
 
-// Holds returns the holds of the lock with an index. Two calls imply further ones: a downgrade keeps writers
-// out while it lasts, and a reentry of a lease that has ended has the lock at some instant.
+// Holds returns the holds that must exclude each other, in the order of their start. lock is an
+// index into p.Holds. A lease that had already ended when it was granted is left out, because its
+// client never relied on it. Holds are added for what a downgrade or a reentry implies.
 func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
 		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
@@ -71,13 +90,21 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 		implied := *h
 		implied.Token = 0
 		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
-			implied.Mode, implied.From = history.Shared, h.To
+			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but
+			// no writer may get in between. A shared hold fills the gap, unless the lease may expire.
+			implied.Mode = history.Shared
+			implied.From = h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
-			implied.Acquire, implied.From, implied.To, implied.Confirmed = k.Span, k.To, k.From, k.From
-			implied.Began, implied.Confirmation = k.Ended, k.Ended
-			if k.Mode == history.Shared { // a read lock inside a write lock
+			// A reentry that succeeds after the lease has ended claims to have the lock at some instant
+			// of the call. A hold that ends before it starts says just that; see timeline.ForModel.
+			implied.Acquire = k.Span
+			implied.From, implied.To = k.To, k.From
+			implied.Began = k.Ended
+			implied.Confirmed = k.From
+			implied.Confirmation = k.Ended
+			if k.Mode == history.Shared { // the caller took a read lock inside its write lock
 				implied.Mode = history.Shared
 			}
 			holds = append(holds, &implied)
@@ -87,24 +114,36 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	return holds
 }
 
-// splitAtReentry returns h, split wherever a reentry may have taken a new lease after the first had expired. A later
-// answer "valid" is about the new lease, and does not claim that the lock was held all along.
+// splitAtReentry splits h wherever a reentry may have taken a new lease after the old lease had
+// expired, and returns the parts in order.
+//
+// A hold has no excuse until the last time that the lock told its holder that the lease is valid.
+// But if the lease expires, another client takes and releases the lock, and the holder then
+// reenters, a later answer "valid" is true of the new lease. That answer must not count as a claim
+// that the lock was held all along.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
 		return []*index.Hold{h}
 	}
 	before, after := *h, *h
-	before.To, before.Confirmed, after.From = k.To, 0, k.To
+	before.To = k.To
+	after.From = k.To
+
+	// Only an answer from before the reentry confirms the first part.
+	before.Confirmed = 0
 	for i := h.Began; i < k.Ended; i++ {
 		if e := &p.Index.Events[i]; e.Op == history.OpAsk && e.Grant == h.Grant.ID && e.TTL > 0 {
-			before.Confirmed, before.Confirmation = e.Earliest(), i
+			before.Confirmed = e.Earliest()
+			before.Confirmation = i
 		}
 	}
 	return append(splitAtReentry(p, &before), &after)
 }
 
-// lastRetake returns the last reentry up to a time that may have asked the server for a lease in the mode of h, or nil.
+// lastRetake returns the last reentry of h that had succeeded by the time by, and may have taken a
+// new lease from the server. It returns nil if there is none. A reentry cannot have replaced the
+// lease if it sent no request, or if it asked only for a read lock inside a write lock.
 func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
 	for _, k := range slices.Backward(h.Grant.CallsOf(history.OpReenter)) {
 		if !k.Succeeded() || k.To > by {
@@ -120,13 +159,16 @@ func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
 	return nil
 }
 
-// endedBefore reports whether h is the last hold of its grant, and was known to be over when k began.
+// endedBefore reports whether the holder knew that h was over when the call k began, and never
+// considered the lease valid again.
 func endedBefore(h *index.Hold, k *index.Call) bool {
 	return h.Known <= k.From && h == h.Grant.LastHold()
 }
 
-// RecordedEnd returns the function that gives the earliest time at which a hold has ended. A unit of work
-// is recorded a little after it began.
+// RecordedEnd returns a function that gives the earliest time at which a hold may have ended,
+// without any excuse. For a library, that is the recorded end. The last unit of a replica's work is
+// recorded late, so its hold may have ended earlier by [limits.WorkSlack], plus any time in which
+// the host stalled meanwhile.
 func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	if !p.IsApplication() {
 		return timeline.OwnEnd
@@ -142,38 +184,45 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	}
 }
 
-// ExcusingModel returns the model for holds with their excuses. Only a declaration lets threads share a permit.
+// ExcusingModel returns the model against which holds are checked with their excuses. The model
+// lets the threads of one client hold the lock together, if the lock has declared that they may.
 func ExcusingModel(p *timeline.Pass) model.Lock {
 	return model.Lock{Permits: p.Permits(), ThreadsShare: p.Contract.SharedByThreads}
 }
 
-// ExcusedEnd is like RecordedEnd, but lets a hold end with its excuse.
+// ExcusedEnd is like RecordedEnd, but a hold that has an excuse ends as soon as the excuse begins.
 func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	recorded := RecordedEnd(p)
 	return func(h *index.Hold) time.Duration { return min(recorded(h), excuse(p, h)) }
 }
 
-// excuse returns from when h may overlap other holds without a bug in the lock, or Never. A holder with
-// a deadline knows when its lease may expire, and an answer "valid" means that the lease has no excuse before then.
+// excuse returns the time from which h may overlap other holds without a bug in the lock, or Never.
+// A server fault excuses any hold.
 func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.IsApplication():
 		return min(p.ServerFault(h), workUnderWay(p, h))
 	case p.Profile.HasDeadline(h.Client):
+		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
 	}
+	// Without a deadline, the holder cannot know of an expiry. But the expiry is no excuse for the
+	// time until the lock last told the holder that its lease was valid.
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
-// lacksCancellation is what an application lacks if workUnderWay excuses it.
+// lacksCancellation is the Symptom.Lacks of an application whose work came late because a fault
+// held the work up. It names what the application would need to avoid the limitation.
 const lacksCancellation = "a way to cancel work that has already begun"
 
-// workUnderWay returns the start of a fault that held up work which had already begun, or Never. A
-// paused replica must stop once it could know of its loss: a renewal interval after its next request, and a
-// lease after the pause in any case. A replica that waits for a message runs, so a delay excuses one unit.
-// A long stall is like a pause of unknown end, and explains at most the last lease of the work.
+// workUnderWay returns the excuse of a replica's hold h, or Never. A replica checks its lease and
+// then works, so a fault between those two steps makes the work late, however good the lock is.
+// The excuse begins with the first fault that can have done that.
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
+
+	// A pause is an excuse only if the replica stops once it could know of its loss: soon after its
+	// next request, and within a ttl of the end of the pause even if it sends no request.
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
 		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
@@ -181,11 +230,17 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 			first = min(first, pause.From)
 		}
 	}
+
+	// A long stall of the host acts like a pause, but it is unknown when the replica ran again. So
+	// the stall excuses at most the last ttl of the work.
 	for _, stall := range p.LongStalls() {
 		if stall.Overlaps(h.Acquire.From, h.To) {
 			first = min(first, max(stall.From, h.To-p.TTL))
 		}
 	}
+
+	// A delayed message excuses only a single unit of work, because the replica keeps running and
+	// can check its lease before the next unit.
 	for _, f := range p.Faults {
 		delays := f.Impact() == fault.Delays && f.Target == h.Client
 		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
@@ -195,38 +250,53 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	return first
 }
 
-// limitation describes an overlap that has an excuse, and counts that.
+// limitation returns the symptom for overlapping holds that have an excuse, and counts them as an
+// exempt case. The symptom says what the lock lacks to prevent the overlap.
 func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
-	s, why := describeOverlap(p, overlap), index.ExemptMayHaveExpired
-	s.Grade, s.Lacks = verdict.GradeLimitation, "a deadline"
+	s := describeOverlap(p, overlap)
+	s.Grade = verdict.GradeLimitation
+	s.Lacks = "a deadline"
+	why := index.ExemptMayHaveExpired
 	hitByServer := func(h *index.Hold) bool { return p.ServerFault(h) <= s.At }
+	// The stale holder is the client whose excuse begins first.
 	stale := slices.MinFunc(overlap, func(a, b *index.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
 	switch {
 	case slices.ContainsFunc(overlap, hitByServer):
-		s.Lacks, why = "a defense against a server that breaks its contract", index.ExemptTampered
+		s.Lacks = "a defense against a server that breaks its contract"
+		why = index.ExemptTampered
 	case p.Contract.SharedByThreads && conflict(p, ExcusingModel(p), overlap, timeline.OwnEnd) == nil:
-		s.Kind, s.Note, s.Lacks, why = verdict.SharedByThreads, "granted to a second thread", "exclusion between threads", index.ExemptOwnLease
+		// Letting threads share the lock is enough to explain the overlap.
+		s.Kind = verdict.SharedByThreads
+		s.Note = "granted to a second thread"
+		s.Lacks = "exclusion between threads"
+		why = index.ExemptOwnLease
 	case p.IsApplication():
-		s.Kind, s.Lacks = verdict.StaleHolder, lacksCancellation
+		s.Kind = verdict.StaleHolder
+		s.Lacks = lacksCancellation
 	default:
-		s.Kind, s.Note = verdict.StaleHolder, fmt.Sprintf("c%d is a stale holder", stale.Client)
+		s.Kind = verdict.StaleHolder
+		s.Note = fmt.Sprintf("c%d is a stale holder", stale.Client)
 	}
 	p.Tally.Count(why)
 	return s
 }
 
-// describeOverlap returns the symptom of holds that are not linearizable.
+// describeOverlap returns the symptom for holds that overlap, graded as a violation.
 func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
+	// If the lock told an earlier holder during the overlap that its lease was valid, cite that
+	// answer, because it is the reason why the hold has no excuse.
 	for _, h := range overlap {
-		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At { // this answer is why it has no excuse
+		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At {
 			s.Events = append(s.Events, h.Confirmation)
 		}
 	}
 	if !p.IsApplication() {
 		return s
 	}
-	// A replica that was held up may come back in the middle of its successor's work.
+
+	// The replica that began to work first is usually the stale holder. But if a fault held up the
+	// other replica just before its work, that replica has come back during its successor's work.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
@@ -234,28 +304,41 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		stale, successor = successor, stale
 	}
 	s.Events = append(s.Events, p.LastEvent(stale.Client, successor.From, history.OpRequest, history.OpClaim))
-	s.Kind, s.Client, s.At, s.Note = verdict.LateWork, stale.Client, stale.To, "both work for "+workTime(s.Size)
-	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over", stale.Client, workTime(stale.To-successor.From), successor.Client)
+	s.Kind = verdict.LateWork
+	s.Client = stale.Client
+	s.At = stale.To
+	s.Note = "both work for " + workTime(s.Size)
+	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over",
+		stale.Client, workTime(stale.To-successor.From), successor.Client)
 	return s
 }
 
-// tokensRise asks porcupine whether the tokens rise in the order of the holds. A change of the record from
-// outside resets them, so the holds between two such changes are checked on their own. In a probe, tokens
-// that do not rise across a server fault are a limitation.
+// tokensRise checks that fencing tokens rise in the order of the holds. It does not apply to a
+// semaphore, whose holds have no order, or to an application, whose tokens are not visible.
 func tokensRise(p *timeline.Pass) {
-	fences := p.Promises.Tokens || p.IsProbe() // an adapter that passes tokens on offers them for fencing
+	// A probe checks tokens even if they are not promised, because an adapter that reports tokens
+	// offers them for fencing.
+	fences := p.Promises.Tokens || p.IsProbe()
 	if !fences || p.Permits() > 1 || p.IsApplication() {
 		return
 	}
 	for lock, holds := range p.Holds {
-		l, before := p.Index.Locks[lock], len(p.Symptoms)
+		l := p.Index.Locks[lock]
+		before := len(p.Symptoms)
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
 		for i, h := range holds {
-			holds[i] = splitAtReentry(p, h)[0] // the token of a later lease is unknown
+			// Keep only the first part, because a reentry that takes a new lease reports no token.
+			holds[i] = splitAtReentry(p, h)[0]
 		}
+
+		// Changing the lock's record from outside may reset the tokens. So each epoch, which is the
+		// time between two such changes, is checked on its own.
 		for epoch := range len(l.Tampered) + 1 {
-			checkTokens(p, slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) }), "")
+			inEpoch := slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) })
+			checkTokens(p, inEpoch, "")
 		}
+
+		// If every epoch is in order, a probe also reports a reset between epochs, as a limitation.
 		resets := len(l.Tampered) > 0 && p.IsProbe()
 		if resets && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
@@ -263,21 +346,30 @@ func tokensRise(p *timeline.Pass) {
 	}
 }
 
-// checkTokens reports holds whose tokens do not rise, as a limitation if lacks says what would prevent that.
+// checkTokens reports a symptom if the tokens of the holds do not rise. If lacks is empty, the
+// symptom is a violation. Otherwise it is a limitation, and lacks names what would prevent it.
 func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
-	m, end := ExcusingModel(p), ExcusedEnd(p)
+	m := ExcusingModel(p)
 	m.Tokens = true
+	end := ExcusedEnd(p)
 	found := conflict(p, m, holds, end)
+	// Holds that conflict even without their tokens are left to MutualExclusion.
 	if found == nil || conflict(p, ExcusingModel(p), found, end) != nil {
-		return // holds that are not linearizable even without their tokens are reported by MutualExclusion
+		return
 	}
 	first, second := found[0], found[len(found)-1]
-	s := verdict.Symptom{Kind: verdict.TokenOrder, Note: "its token is not greater", Lock: second.Lock, Client: second.Client, At: second.From}
+	s := verdict.Symptom{
+		Kind: verdict.TokenOrder, Note: "its token is not greater",
+		Lock: second.Lock, Client: second.Client, At: second.From,
+	}
 	if lacks != "" {
-		s.Grade, s.Lacks = verdict.GradeLimitation, lacks
+		s.Grade = verdict.GradeLimitation
+		s.Lacks = lacks
 	}
 	if first.To > second.From {
-		s.Kind, s.Note = verdict.StaleToken, "the stale holder's token is not lower"
+		// The first holder is still active, which is just the case that fencing is meant for.
+		s.Kind = verdict.StaleToken
+		s.Note = "the stale holder's token is not lower"
 		p.Report(s, []int{first.Began, second.Began},
 			"was granted token %d while c%d had token %d, so the holder whose lease has ended is not fenced off",
 			second.Token, first.Client, first.Token)
@@ -288,7 +380,8 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 		second.Lock, second.Token, index.Text(second.From), second.Grant.ID, first.Client, first.Token, first.Grant.ID)
 }
 
-// noStaleRenewal checks that no renewal succeeds which was sent after another client had held the lock.
+// noStaleRenewal checks that a renewal fails if another client has taken the lock over before the
+// renewal began. A success would tell the former holder that it had had the lock all along.
 func noStaleRenewal(p *timeline.Pass) {
 	for _, g := range p.Index.Grants {
 		h := g.Holds[0]
@@ -297,7 +390,10 @@ func noStaleRenewal(p *timeline.Pass) {
 			if !k.Succeeded() || rival == nil || mayHaveRegained(p, h, k.To) {
 				continue
 			}
-			s := verdict.Symptom{Kind: verdict.StaleRenewal, Note: "renews a lease that has ended", Lock: h.Lock, Client: h.Client, At: k.To}
+			s := verdict.Symptom{
+				Kind: verdict.StaleRenewal, Note: "renews a lease that has ended",
+				Lock: h.Lock, Client: h.Client, At: k.To,
+			}
 			p.Report(s, []int{h.Began, rival.Began, k.Ended},
 				"renewed its lease of %s at %s (grant %d), though c%d had been granted the lock at %s (grant %d)",
 				h.Lock, index.Text(k.To), g.ID, rival.Client, index.Text(rival.From), rival.Grant.ID)
@@ -306,8 +402,9 @@ func noStaleRenewal(p *timeline.Pass) {
 	}
 }
 
-// mayHaveRegained reports whether the record may be that of h again by a time: its client has acquired or
-// reentered the lock since, or the server has gone back to an earlier state.
+// mayHaveRegained reports whether the server may name the client of h as the holder again by the
+// given time. That is so if the client has acquired or reentered the lock since. In a random run,
+// it is also so if the record was changed from outside, which may have restored an older record.
 func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
@@ -315,31 +412,40 @@ func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
 
-// workArrivesInOrder checks that the server applies no unit of work after one that another replica has begun later.
-// Its sender cannot take a request back, so only a fence at the server prevents that, and it is a limitation.
+// workArrivesInOrder checks applications whose units of work are requests to a server. The server
+// must not apply one replica's unit after a unit that another replica began later. A failure is
+// only a limitation, because a sender cannot take a request back. Only a server that checks
+// fencing tokens could reject the late request.
 func workArrivesInOrder(p *timeline.Pass) {
 	events := p.Index.Events
 	for i := range events {
 		e := &events[i]
-		if e.Delay <= limits.WorkSlack {
+		if e.Delay <= limits.WorkSlack { // e is no unit of work, or was applied promptly
 			continue
 		}
+		// Look for a later unit of another replica that overtook e. If there is none, j is i-1.
 		arrived := e.Time() + e.Delay
 		j := i + slices.IndexFunc(events[i:], func(o history.Event) bool {
 			return o.Op == history.OpWork && o.Client != e.Client && o.Time()+o.Delay < arrived-limits.WorkSlack
 		})
 		if j > i {
-			s := verdict.Symptom{Kind: verdict.StaleHolder, Note: "its request is applied after the takeover", Client: e.Client, At: arrived}
-			s.Grade, s.Lacks = verdict.GradeLimitation, lacksCancellation
-			p.Report(s, []int{i, j}, "sent work that the server applied %s after c%d had taken over", workTime(arrived-events[j].Time()), events[j].Client)
+			s := verdict.Symptom{
+				Kind: verdict.StaleHolder, Note: "its request is applied after the takeover",
+				Client: e.Client, At: arrived,
+			}
+			s.Grade = verdict.GradeLimitation
+			s.Lacks = lacksCancellation
+			p.Report(s, []int{i, j}, "sent work that the server applied %s after c%d had taken over",
+				workTime(arrived-events[j].Time()), events[j].Client)
 			return
 		}
 	}
 }
 
-// noOverwrite checks that no replica writes the record of a lock during the lease of another.
+// noOverwrite checks that no replica writes the record of a lock while the lease of another
+// replica is still valid. Each such write is an OpClaim event, which states the lease that it took.
 func noOverwrite(p *timeline.Pass) {
-	last := map[string]history.Event{} // by lock
+	last := map[string]history.Event{} // the latest write of each lock
 	for i, e := range p.Index.Events {
 		if e.Op != history.OpClaim {
 			continue
@@ -347,12 +453,16 @@ func noOverwrite(p *timeline.Pass) {
 		held := last[e.Lock]
 		last[e.Lock] = e
 		left := held.Time() + held.TTL - e.Time()
+		// A write whose outcome is unknown (Info) proves nothing, because it may not have been applied.
 		if p.Exempts(held.Phase == history.Info && left > 0 || e.Phase == history.Info, index.ExemptUnknownOutcome) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
 		if held.Client != e.Client && left > limits.WorkSlack {
-			s := verdict.Symptom{Kind: verdict.Overwrite, Note: "overwrites a valid lease", Client: e.Client, At: e.Time(), Timing: true}
+			s := verdict.Symptom{
+				Kind: verdict.Overwrite, Note: "overwrites a valid lease",
+				Client: e.Client, At: e.Time(), Timing: true,
+			}
 			p.Report(s, []int{p.LastEvent(held.Client, held.Time(), history.OpClaim), i},
 				"overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
 		}

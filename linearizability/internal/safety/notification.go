@@ -1,5 +1,8 @@
 package safety
 
+// This file has rule 2, loss notification. A client that has lost the lock must be told so in
+// time, a replica must stop working when its lease ends, and no loss is signaled after a release.
+
 import (
 	"slices"
 	"time"
@@ -18,7 +21,9 @@ var notificationRules = []timeline.Rule{
 	{Property: verdict.LeaseKept, Check: noLossAfterRelease, AnyRun: true},
 }
 
-// lossSignaled checks that the holder of a lock with a loss signal learns that another client has taken over.
+// lossSignaled checks that a holder gets the loss signal in time, if the lock has such a signal.
+// The history does not show when a lease ends at the server, so the proof of a loss is that another
+// client, the rival, was granted the lock.
 func lossSignaled(p *timeline.Pass) {
 	if !p.Profile.LossSignal || p.IsApplication() {
 		return
@@ -36,18 +41,18 @@ func lossSignaled(p *timeline.Pass) {
 	}
 }
 
-// silentUntil returns until when the holder of h had no loss signal. A deadline does not replace the signal, since
-// an application may listen to either.
+// silentUntil returns the time until which the holder of h went without a loss signal that it
+// needed: until the signal came, the holder released the lock or crashed, or the history ended.
+// Reaching the deadline does not end that time, because a program may listen only to the signal.
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
-	if h != g.LastHold() {
+	if h != g.LastHold() { // the lease became valid again, so g.Lost belongs to a later hold
 		return min(h.To, p.End)
 	}
 	return min(max(h.To, min(g.Lost, g.GivenUp())), p.End)
 }
 
-// replaces reports whether a later hold may have taken the place of h. In a semaphore it must have
-// found all permits taken, and h must have had a fault that cost it its lease.
+// replaces reports whether the later hold rival has taken the place of h.
 func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if rival.ExpiredWhenGranted() || !rival.Excludes(h) {
 		return false
@@ -55,17 +60,24 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if p.Permits() == 1 {
 		return true
 	}
-	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool { return o.From > rival.From || o.To <= rival.From })
+	// In a semaphore, rival has replaced somebody only if all permits were taken when it began. The
+	// replaced hold is taken to be h if a fault has hit its client and may have stopped its renewals.
+	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
+		return o.From > rival.From || o.To <= rival.From
+	})
 	scope, _ := p.FaultScope(h.Client, rival.From)
 	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
-// showsLossUntil returns until when rival shows that h has lost the lock. That ends when h reenters
-// after it. If rival may itself be the stale one of the two, it ends with rival.
+// showsLossUntil returns the time until which rival proves that the holder of h does not have the
+// lock, or Never if the proof has no end.
 func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
+	// The rival may have had the lock before h, and have learned of its grant late. The two holds
+	// then contradict each other only while both last.
 	if p.MayPrecede(rival, h) {
 		return rival.To
 	}
+	// A reentry that returns after the rival's hold may have taken the lock again.
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.Succeeded() && k.To > rival.To {
 			return k.To
@@ -74,73 +86,101 @@ func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 	return index.Never
 }
 
-// checkSilence checks the time in which h had lost the lock and had no signal. The hold must end within a
-// lease, which needs a clock and no server. Only a pause keeps the holder from that, or a reentry for which it
-// already waits. The signal itself is due once the faults have healed.
+// checkSilence checks the time from the grant to rival until the time to. During that time, the
+// holder of h had lost the lock and had got no loss signal. Two limits apply.
 func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
-	from, gaps := rival.From, p.Pauses(h.Client)
+	from := rival.From
+
+	// The hold must end within one Period, even during a network fault, because a client needs only
+	// its own clock to see that its lease has run out. Time does not count while the client is
+	// paused, or while it waits for a reentry that began before the loss.
+	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
 			gaps = append(gaps, k.Span)
 		}
 	}
 	if end := min(h.To, to); p.Exceeds(from, end, p.Period, gaps...) {
-		s.Kind, s.At = verdict.ToldLate, end
+		s.Kind = verdict.ToldLate
+		s.At = end
 		p.Report(s, []int{h.Began, h.Ended, rival.Began},
 			"had no loss signal %s after another client was granted the lock", index.Text(end-from))
 	}
+
+	// Even if a deadline has ended the hold, the signal itself must come within the liveness
+	// timeout, which counts from when the faults have healed.
 	if late, ok := p.Overdue(h.Client, index.Span{From: from, To: to}, p.LivenessTimeout); ok {
-		s.Kind, s.At = verdict.NeverTold, late.To
+		s.Kind = verdict.NeverTold
+		s.At = late.To
 		p.Report(s, []int{h.Began, h.Ended, rival.Began},
 			"got no loss signal within %s, though another client had been granted the lock", late.Text())
 	}
 }
 
-// workEndsWithLease checks that no replica works after its lease has ended, whether or not another works then.
+// workEndsWithLease checks that no replica works after its lease has ended. Such work is wrong
+// even if no other replica happens to work at the same time.
 func workEndsWithLease(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		ended, last, reason := index.Never, time.Duration(0), ""
+		// Find the first end of a lease that the replica worked past.
+		ended := index.Never
+		last := time.Duration(0) // the last unit of work that was done after that end
+		reason := ""
 		for _, at := range h.Units {
 			end, why := leaseEnd(p, h.Client, at)
 			if end <= ended && p.Exceeds(end, at, limits.WorkSlack) {
-				ended, last, reason = end, at, why
+				ended = end
+				last = at
+				reason = why
 			}
 		}
 		if ended == index.Never {
 			continue
 		}
+
 		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
+		// The late work is only a limitation if a fault excused the hold before the lease ended.
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
-			s.Kind, s.Grade, s.Lacks = verdict.StaleHolder, verdict.GradeLimitation, lacksCancellation
+			s.Kind = verdict.StaleHolder
+			s.Grade = verdict.GradeLimitation
+			s.Lacks = lacksCancellation
 		}
-		p.Report(s, []int{h.Began, p.LastEvent(h.Client, last, history.OpRequest, history.OpClaim), p.LastEvent(h.Client, last, history.OpWork)},
-			"still worked %s after %s", workTime(last-ended), reason)
+		events := []int{
+			h.Began,
+			p.LastEvent(h.Client, last, history.OpRequest, history.OpClaim),
+			p.LastEvent(h.Client, last, history.OpWork),
+		}
+		p.Report(s, events, "still worked %s after %s", workTime(last-ended), reason)
 	}
 }
 
-// leaseEnd returns when the lease that a replica may have had at a time ends, or Never if that is unknown. Its last
-// request may have renewed it, by the lease that it states or else by the declared one, unless it was a release.
+// leaseEnd returns the latest end of any lease that a replica can have had at the given time, or
+// Never if that end is unknown. reason describes the end for a message. The result follows from
+// the replica's last request, because no later renewal can have reached the server.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastRequest(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
 	switch {
-	case q.Op == history.OpClaim:
+	case q.Op == history.OpClaim: // LastRequest returns an OpClaim only for a release
 		return q.Time(), "it had released the lock"
-	case q.TTL > 0:
+	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
+		// The request may have been a renewal for the declared ttl. This case needs renewals that show
+		// up as requests, because otherwise the lease may have been renewed unseen.
 		return q.Time() + p.TTL, "its lease had ended"
 	}
 	return index.Never, ""
 }
 
-// workTime formats a time between units of work, which are recorded to about a millisecond.
+// workTime formats a duration that was measured from units of work. It shows at least a
+// millisecond, because units of work are not recorded more exactly than that.
 func workTime(d time.Duration) string { return humanize.Duration(max(d, time.Millisecond)) }
 
-// noLossAfterRelease checks that the loss signal does not follow a successful release. It may, if the lease
-// had been lost before, or if another thread that shares it may have ended it.
+// noLossAfterRelease checks that no loss signal follows a successful release, because the signal
+// would tell the caller that its finished work may have been unprotected. The signal is allowed if
+// the lease may really have ended before the release returned.
 func noLossAfterRelease(p *timeline.Pass) {
 	for _, g := range p.Index.Grants {
 		h := g.LastHold()
@@ -153,11 +193,13 @@ func noLossAfterRelease(p *timeline.Pass) {
 		}
 		s := verdict.Symptom{Kind: verdict.LostAfterRelease, Note: "after its release", Lock: h.Lock, Client: h.Client, At: g.Lost}
 		p.Report(s, []int{h.Began, h.Ended, g.LostEvent},
-			"got the loss signal %s after its release had succeeded (grant %d)", index.Text(g.Lost-g.Release.ReturnedAt()), h.Grant.ID)
+			"got the loss signal %s after its release had succeeded (grant %d)",
+			index.Text(g.Lost-g.Release.ReturnedAt()), h.Grant.ID)
 	}
 }
 
-// mayHaveEnded reports whether something other than its release may have ended the lease of h by a time.
+// mayHaveEnded reports whether the lease of h may have ended by the given time without a bug in the
+// lock: by an unavoidable expiry, a server fault, or the release of a thread that shares the lease.
 func mayHaveEnded(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	return min(p.UnavoidableExpiry(h), p.ServerFault(h)) <= at || p.SharedWithThread(h)
 }

@@ -1,5 +1,8 @@
 package safety
 
+// This file has rule 3, lease retention. A lease must be valid when it is granted, must last as
+// long as the lock declares, and must not be lost without a reason.
+
 import (
 	"slices"
 	"time"
@@ -21,11 +24,11 @@ var retentionRules = []timeline.Rule{
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
 func leaseRetained(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		if h.Grant.ID == 0 {
+		if h.Grant.ID == 0 { // h is the work of a replica, whose grants are not visible
 			continue
 		}
 		switch at, lost := p.LostAt(h); {
-		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To:
+		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To: // it expired as the acquire returned
 			checkExpiredGrant(p, h)
 		case lost:
 			checkLoss(p, h, at)
@@ -35,25 +38,38 @@ func leaseRetained(p *timeline.Pass) {
 	}
 }
 
+// checkExpiredGrant reports that the lease of h had expired when it was granted, unless a fault or
+// a stall held the acquire up. The typical bug is a lock that counts its lease from the start of a
+// long wait, and not from the attempt that succeeded.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	// An attempt may take several requests, and its lease counts from the first.
+	// A stall matters only during the attempt that succeeded. An attempt may take several requests,
+	// so it is taken to begin with the first request within one lease before the last request.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
+	// The acquire may also have waited at the server behind another client that had a fault.
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.TTL))
 	if p.Exempts(heldUp, index.ExemptDisturbed) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	s.Timing = true // the client may have been held up between reading its clock and sending its request
+	// The symptom must recur before it counts, because an unrecorded stall may have held the client
+	// up between reading its clock and sending its request.
+	s.Timing = true
 	p.Report(s, []int{h.Began, h.Ended},
 		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }
 
-// checkLoss checks a lease whose holder learned at a time that it was lost. After brief faults or a jump of its
-// clock that is a warning. If those began only with the release, its first request may have freed the lock.
+// checkLoss looks for a reason why the lease of h was lost. at is when the holder learned of the
+// loss. A loss without any fault is a violation. A loss after faults that a good lock would have
+// survived is a warning.
 func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
-	faults := faultsOf(p, h, at+p.RequestTimeout) // a query that fails is dated at its start
+	// Include faults up to one request timeout later. If a query of the lease revealed the loss, at
+	// is the start of that query, and a fault may have hit the query while it ran.
+	faults := faultsOf(p, h, at+p.RequestTimeout)
+	// A lock should survive a brief network fault, which leaves time to renew, and a wrong clock.
+	// But any fault that begins during the release explains a release that reports a loss: the first
+	// request may have freed the lock, so that the retry finds it gone.
 	explains := func(f timeline.Fault) bool {
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
 		return !p.IsBrief(f) && f.Impact() != fault.Skews || duringRelease
@@ -64,26 +80,31 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
 	case p.Exempts(p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
 	case len(faults) > 0:
-		s.Kind, s.Note, s.Grade = verdict.LeaseDropped, "lost after a brief fault", verdict.GradeWarning
+		s.Kind = verdict.LeaseDropped
+		s.Note = "lost after a brief fault"
+		s.Grade = verdict.GradeWarning
 		p.Report(s, []int{h.Began, h.Ended}, "lost the lock to a fault that left time to renew it")
 	default:
-		s.Kind, s.Note = verdict.LeaseLost, "lost, though undisturbed"
+		s.Kind = verdict.LeaseLost
+		s.Note = "lost, though undisturbed"
 		p.Report(s, []int{h.Began, h.Ended},
 			"lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
 	}
 }
 
-// faultsOf returns the faults that hit the holder of h between its acquire and a time.
+// faultsOf returns the faults that affected the holder of h between the start of its acquire and
+// the time until. A fault counts as lasting until the client can have recovered from it.
 func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.Fault {
 	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
 		return !f.Hits(h.Client) || !p.WithRecovery(f).Overlaps(h.Acquire.From, until)
 	})
 }
 
-// leaseAsDeclared checks that the lease of a crashed holder lasts as long as declared. A renewed one may belong
-// to a session, and so be half over when it is granted. After other faults, an early grant says nothing
-// about the length of the lease, and it harms no holder.
+// leaseAsDeclared checks that a fixed or renewed lease lasts as long as the lock declares. It looks
+// at holders that crashed, because they neither renew nor release, so the next grant shows when
+// their lease ended.
 func leaseAsDeclared(p *timeline.Pass) {
+	// least is how long the lease must last. It is 0 for the kinds of lease that have no length.
 	least := map[history.LeaseKind]time.Duration{
 		history.Fixed:   limits.ShortestFixedLease(p.TTL),
 		history.Renewed: limits.ShortestRenewedLease(p.TTL),
@@ -98,9 +119,16 @@ func leaseAsDeclared(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 			continue
 		}
-		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Effect != fault.Crash && f.From <= next.From })
+		// Another client got the lock early. That proves nothing about the length of the lease if a
+		// fault other than a crash, or a stall, may have cut the lease short.
+		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+			return f.Effect != fault.Crash && f.From <= next.From
+		})
 		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, limits.LongStall(p.TTL)), index.ExemptDisturbed) {
-			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Lock: h.Lock, Client: next.Client, At: next.From}
+			s := verdict.Symptom{
+				Kind: verdict.ShortLease, Note: "within the declared lease",
+				Lock: h.Lock, Client: next.Client, At: next.From,
+			}
 			p.Report(s, []int{h.Began, h.Ended, next.Began},
 				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
 				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
@@ -108,7 +136,9 @@ func leaseAsDeclared(p *timeline.Pass) {
 	}
 }
 
-// grantReplicated checks the promise Replicated. While writes are being lost, the replica receives none.
+// grantReplicated checks a lock that promises to grant only once a backup server has a copy of the
+// grant. During a LostWrite fault, the backup receives no writes. So an acquire that begins and
+// succeeds within that fault cannot have waited for the backup.
 func grantReplicated(p *timeline.Pass) {
 	if !p.Promises.Replicated {
 		return
@@ -120,7 +150,10 @@ func grantReplicated(p *timeline.Pass) {
 		p.Tally.Count(index.NotExempt)
 		for _, h := range p.AllHolds() {
 			if f.From <= h.Acquire.From && h.Acquire.To < f.To {
-				s := verdict.Symptom{Kind: verdict.Unreplicated, Note: "no replica has it", Lock: h.Lock, Client: h.Client, At: h.From, Timing: true}
+				s := verdict.Symptom{
+					Kind: verdict.Unreplicated, Note: "no replica has it",
+					Lock: h.Lock, Client: h.Client, At: h.From, Timing: true,
+				}
 				p.Report(s, []int{h.Began}, "was granted the lock while the replica received no writes")
 			}
 		}

@@ -1,5 +1,28 @@
-// Package safety has rules 1 to 3 of docs/reference/checker.md, one in each file: mutual exclusion, loss
-// notification and lease retention. They apply to every lock, whatever it promises.
+// Package safety checks that a lock never misleads its holders. It has rules 1 to 3 of
+// docs/reference/checker.md, which apply to every lock, whatever the lock promises:
+//
+//   - exclusion.go: no more clients hold the lock at once than it permits.
+//   - notification.go: a holder that has lost the lock learns of the loss in time.
+//   - retention.go: a holder does not lose the lock without a reason.
+//
+// Begin with [MutualExclusion]. Each check is a function that reads the history from a
+// [timeline.Pass], and reports what it finds to that pass. The checks also count their cases, with
+// Pass.Exceeds, Pass.Exempts and Pass.Tally, so that a verdict can say how much was tested. Time
+// limits such as p.Period are those of [limits.Timing].
+//
+// The comments use these terms:
+//
+//   - A hold ([index.Hold]) is a time in which a client considers itself the holder of a lock.
+//   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
+//     graded as a warning (a needless wait or loss) or as a limitation (a failure that the declared
+//     kind of lock cannot prevent).
+//   - A lock has a deadline if it tells the holder when its lease ends, and a loss signal if it
+//     notifies the holder that the lease has been lost.
+//   - A reentry is an acquire by a caller that already holds the lock.
+//   - A server fault is one in which the server breaks its own guarantees: it loses a write, its
+//     clock jumps, or the lock's record is changed from outside.
+//   - A replica is one instance of an unmodified application. Its calls of the lock are not visible,
+//     so it counts as the holder while it produces units of work, such as lines of output.
 package safety
 
 import (
@@ -8,7 +31,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// Rules returns the rules in the order of the specification.
+// Rules returns the checks of this package, in the order of docs/reference/checker.md.
 func Rules() []timeline.Rule {
 	return slices.Concat(exclusionRules, notificationRules, retentionRules)
 }
