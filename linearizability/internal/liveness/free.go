@@ -1,5 +1,9 @@
 package liveness
 
+// This file works out since when a lock has been free, so that the checks can time a wait for it.
+// There are two degrees. freeSince asks whether any client still considers itself the holder.
+// releasedSince also asks whether a lease may have been left behind in the store.
+
 import (
 	"slices"
 	"time"
@@ -10,8 +14,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// freeSince returns since when a lock has had room for another holder, as of a time. ok is false if it
-// has none then.
+// freeSince reports whether a lock has room for another holder at the time at. If so, since is the
+// end of the last hold that was over by then, or 0 if there was none.
 func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Duration, ok bool) {
 	holders := 0
 	for _, h := range p.HoldsOf(lock) {
@@ -27,43 +31,52 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 	return since, holders < p.Permits()
 }
 
-// mayBlockUntil returns until when h may keep others waiting, as far as that is known at a time. A holder that
-// was replaced may not, even if it does not know. Many libraries reenter by acquiring, so a reentry may take a lock that
-// was lost and is free again.
+// mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally
+// that is when the holder knew that h had ended. Reentries after the time at are ignored.
 func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
+	// Many libraries reenter by acquiring, so a reentry may take a lock that was lost and is free
+	// again. The new lease lasts until the holder gives it up, or until it expires unrenewed.
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
 			end = min(end, k.To+p.Expiry)
 		}
 	}
+	// A holder that has been replaced blocks nobody, even if it does not know of its loss.
 	if next := p.Takeover(h, from, end); next != nil {
 		return next.From
 	}
 	return end
 }
 
-// A releaseQuality says how sure it is that a lock which nobody holds is free in the store too.
+// A releaseQuality says how certain it is that a lock which no client holds is also free in the store.
 type releaseQuality int
 
 const (
-	// notAtAll means that a lease may have been left to expire.
+	// notAtAll means that the lock is held, or that a lease may have been left in the store to expire.
 	notAtAll releaseQuality = iota
-	// despiteBriefFaults means that the lock could have found out what the faults did to its requests.
+	// despiteBriefFaults means that brief faults may have left a lease in the store. They have healed,
+	// so a good lock would have found out what became of its requests, and have removed that lease.
 	despiteBriefFaults
-	// cleanly means that no request failed or timed out.
+	// cleanly means that the lock must be free in the store, because no request failed or timed out.
 	cleanly
 )
 
-// releasedSince returns how a lock was released, as of a time, and since when.
+// releasedSince returns how certain it is that a lock is free in the store at the time at. Unless
+// how is notAtAll, since is when the last hold, release or fault that could keep it taken ended.
 func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how releaseQuality, since time.Duration) {
 	since, isFree := freeSince(p, lock, at)
 	if !isFree {
 		return notAtAll, 0
 	}
-	expired := since - p.Expiry           // what happened before that has left nothing behind
-	repeatedAt := map[int]time.Duration{} // by client: when it repeated a canceled release, which resolves its earlier calls and faults
+	// Anything that ended before this time can be ignored, because a lease that it left has expired.
+	expired := since - p.Expiry
+	// repeatedAt has, for each client that repeated a canceled release, the time of the repetition.
+	// The repetition cleans up after the earlier calls and faults of that client.
+	repeatedAt := map[int]time.Duration{}
+
+	// Every recent hold must have been released, unless another client has taken its place.
 	for _, h := range p.HoldsOf(lock) {
 		if end := mayBlockUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
@@ -77,6 +90,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		}
 		since = max(since, last.To)
 	}
+
+	// A recent call that failed or was canceled may have left a lease behind.
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
@@ -86,13 +101,16 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	if inDoubt {
 		how = notAtAll
 	}
+
+	// A recent fault may also have left a lease behind.
 	for _, f := range p.Faults {
 		switch {
 		case f.From > at || p.WithRecovery(f).To <= max(expired, repeatedAt[max(0, f.Target)]):
-			continue
+			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
 		case inDoubt || f.Impact() != fault.Delays || f.To-f.From >= p.RequestTimeout:
+			// f was brief, but may have made a request fail. A delay below the timeout does not.
 			how = despiteBriefFaults
 		}
 		since = max(since, f.To)
@@ -100,13 +118,15 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	return how, since
 }
 
-// releaseCalls returns the release of h, and the call that completed it by a time: the same if it succeeded, or
-// else its repetition. last is nil if there is none.
+// releaseCalls returns the first call that tried to release h, and the last call that had
+// definitely freed the lock by the time by. The two differ if a script repeated a failed release.
+// Either is nil if there is no such call.
 func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {
 			first = k
 		}
+		// A repetition that is told "not held" is definite too, because the lease is gone.
 		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
 		if definite && k.To <= by {
 			last = k

@@ -1,5 +1,8 @@
 package liveness
 
+// This file has rule 4, progress. A client that keeps asking for a free lock must get it, some
+// replica of an application must work, and a release must free the lock and wake a waiter.
+
 import (
 	"slices"
 	"time"
@@ -19,50 +22,66 @@ var progressRules = []timeline.Rule{
 	{Property: verdict.HandOff, Check: waiterWakes},
 }
 
-// A demand is the time in which a client keeps asking for a lock: one blocking acquire, or a run of
-// acquires of which each repeats one that has just failed.
+// A demand is a time in which one client keeps asking for one lock. It consists of a single
+// blocking acquire, or of a series of acquires, each of which begins soon after the previous failed.
 type demand struct {
 	index.Span
+	// first and last are the first and the last acquire of the demand. They may be the same call.
 	first, last *index.Call
-	lastError   string
+	// lastError is the text of the last error that an acquire returned without being canceled, or "".
+	lastError string
 }
 
+// demands groups the acquires of the history into demands, in the order of their start.
 func demands(p *timeline.Pass) (all []*demand) {
 	type key struct {
 		client int
 		lock   string
 	}
-	latest, soon := map[key]*demand{}, p.PollEvery+p.Release
+	latest := map[key]*demand{}
+	// soon is the longest gap between two acquires of one demand. Stalls of the host do not count.
+	soon := p.PollEvery + p.Release
 	for _, k := range p.Calls {
 		if k.Op != history.OpAcquire {
 			continue
 		}
+		// Begin a new demand, unless k is a prompt retry of the client's previous acquire.
 		d := latest[key{k.Client, k.Lock}]
 		retries := d != nil && mayRetry(d.last) && k.From >= d.last.To
 		if !retries || k.From-d.last.To-p.Params.Stalled(d.last.To, k.From) >= soon {
 			d = &demand{Span: k.Span, first: k}
-			all, latest[key{k.Client, k.Lock}] = append(all, d), d
+			all = append(all, d)
+			latest[key{k.Client, k.Lock}] = d
 		}
-		d.last, d.To = k, min(k.To, k.Canceled, p.End)
+
+		// Extend the demand to the end of k.
+		d.last = k
+		d.To = min(k.To, k.Canceled, p.End)
 		switch {
-		case k.Try && !k.Returned(): // whether it returns is checked by callReturns
+		case k.Try && !k.Returned():
+			// A try that hangs is not waiting for the lock. callReturns reports it.
 			d.To = k.From
 		case k.Waits() && mayRetry(k) && p.End-k.To < soon:
+			// The history ended before the next retry was due, so the client was still asking.
 			d.To = p.End
 		}
 		if k.Failed() && k.Canceled == index.Never {
 			d.lastError = k.Result.Detail
 		}
 	}
+	// A single try is no demand, because the client did not keep asking.
 	return slices.DeleteFunc(all, func(d *demand) bool { return d.last.Try && d.From == d.last.From })
 }
 
+// mayRetry reports whether the caller of the acquire k may still want the lock: k has returned
+// without the lock, and the caller did not cancel it.
 func mayRetry(k *index.Call) bool {
 	return k.Returned() && !k.Succeeded() && k.Canceled == index.Never
 }
 
-// waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once the faults
-// have healed. After brief faults it should not even have to wait for an expiry.
+// waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
+// the faults have healed. A wait beyond the liveness timeout is a violation. A much shorter wait is
+// a warning if the faults were only brief.
 func waiterGranted(p *timeline.Pass) {
 	for _, d := range demands(p) {
 		if !checkStuck(p, d) {
@@ -71,9 +90,11 @@ func waiterGranted(p *timeline.Pass) {
 	}
 }
 
-// checkStuck applies the liveness timeout to a demand, and reports whether that was exceeded.
+// checkStuck reports a symptom, and returns true, if the demand d waited for a free lock for longer
+// than the liveness timeout.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
+	// Measure the wait at its end, and also before each fault or grant that would restart the count.
 	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
@@ -81,8 +102,10 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 		}
 		if late, ok := p.Overdue(k.Client, index.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
 			s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
+			// A lock whose leases never expire cannot recover from a lease that a fault left behind.
 			if p.Contract.Lease == history.Permanent && leftBehind(p, k.Lock, late.To) {
-				s.Grade, s.Lacks = verdict.GradeLimitation, "an expiry"
+				s.Grade = verdict.GradeLimitation
+				s.Lacks = "an expiry"
 			}
 			p.Report(s, []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)},
 				"was not granted the lock within %s, though nobody held it%s", late.Text(), index.DetailSuffix(d.lastError))
@@ -92,8 +115,9 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 	return false
 }
 
-// passedAt returns when the successful acquires began late in a demand. Their holds must not hide for how long
-// the lock was stuck until then.
+// passedAt returns the start of each successful acquire that began while the demand d had already
+// lasted for longer than the liveness timeout. The wait must be measured at those times, because
+// the hold that follows would hide for how long the lock had been free until then.
 func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	for _, h := range p.HoldsOf(d.last.Lock) {
 		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
@@ -103,17 +127,24 @@ func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	return times
 }
 
+// checkBlocked reports a warning if the demand d waited for long after brief faults, although nobody
+// held the lock. The lock has then probably left a lease to expire that it could have removed.
 func checkBlocked(p *timeline.Pass, d *demand) {
 	released, since := releasedSince(p, d.last.Lock, d.To)
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.Unblock) {
-		s := verdict.Symptom{Kind: verdict.Blocked, Note: "had to wait, though nobody held it", Lock: d.last.Lock, Client: d.last.Client, At: d.To}
+		s := verdict.Symptom{
+			Kind: verdict.Blocked, Note: "had to wait, though nobody held it",
+			Lock: d.last.Lock, Client: d.last.Client, At: d.To,
+		}
 		s.Grade = verdict.GradeWarning
 		p.Report(s, []int{d.first.Began, d.last.Began, p.LastGrant(d.last.Lock, d.To)},
 			"waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
 	}
 }
 
-// leftBehind reports whether a fault before a time has kept a client from releasing a lock, or from learning that it had it.
+// leftBehind reports whether a fault that began by the time at may have left a lease of the lock in
+// the store. A fault can do so in two ways: it hits a holder that then does not release the lock,
+// or it hits an acquire, whose caller may never learn that the lock was granted.
 func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		unreleased := func(h *index.Hold) bool {
@@ -128,15 +159,24 @@ func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	})
 }
 
-// workResumes checks that some replica works, whenever no fault keeps it from that. A crash is no such fault.
+// workResumes checks that an application is never idle for longer than [limits.WorkLimit] while no
+// fault is active. The crash of a replica does not count as an active fault, because another
+// replica should take over.
 func workResumes(p *timeline.Pass) {
 	if !p.IsApplication() {
 		return
 	}
-	last, lastWork := time.Duration(0), min(0, len(p.Index.Events)-1) // at first, the start of the history
+	// last is the start of the current idle time. The first idle time starts with the first event,
+	// because no replica runs during the set-up before it.
+	last := time.Duration(0)
 	if len(p.Index.Events) > 0 {
-		last = p.Index.Events[0].Time() // no replica runs during the set-up
+		last = p.Index.Events[0].Time()
 	}
+	// lastWork is the event that showed the latest progress. Until there is any, it is the first
+	// event, or -1 in an empty history.
+	lastWork := min(0, len(p.Index.Events)-1)
+
+	// check checks the idle time that ends at next. The count starts again at the end of each fault.
 	check := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
@@ -146,9 +186,14 @@ func workResumes(p *timeline.Pass) {
 			}
 			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
+				// The symptom names replica 1, which is the standby that should have taken over.
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: 1, At: at}
-				p.Report(s, []int{lastWork, p.LastEvent(0, at, history.OpStart, history.OpExit), p.LastEvent(1, at, history.OpStart, history.OpExit)},
-					"did not work for %s without a fault, nor did any other replica", idle)
+				events := []int{
+					lastWork,
+					p.LastEvent(0, at, history.OpStart, history.OpExit),
+					p.LastEvent(1, at, history.OpStart, history.OpExit),
+				}
+				p.Report(s, events, "did not work for %s without a fault, nor did any other replica", idle)
 			}
 		}
 		last = next
@@ -163,7 +208,9 @@ func workResumes(p *timeline.Pass) {
 	check(p.End)
 }
 
-// releaseFrees checks that a try is not refused long after a release. A fair lock may refuse it for a waiter.
+// releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
+// clean release must not be refused. A refusal is allowed if another client has asked for the lock
+// in the meantime, because that client may have the lock, or be ahead in the queue of a fair lock.
 func releaseFrees(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {
@@ -184,7 +231,8 @@ func releaseFrees(p *timeline.Pass) {
 	}
 }
 
-// contested reports whether another client has asked for the lock between a time and the end of a try.
+// contested reports whether another client was asking for the lock at some time between from and
+// the end of try. Another client's try does not count if it had been refused before try began.
 func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && k.Client != try.Client
@@ -193,13 +241,15 @@ func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	})
 }
 
-// waiterWakes checks that a waiter notices a release about as soon as it did when it was measured. Only
-// another client's try proves that the lock was free, since a release can fail without saying so.
+// waiterWakes checks that a blocking acquire notices a release within p.WakeUp. A long wait alone
+// does not show that the waiter missed the release, because a release can fail without saying so.
+// The proof that the lock was free is that another client's try succeeded during the wait.
 func waiterWakes(p *timeline.Pass) {
 	for _, try := range p.Calls {
 		if !try.Try || !try.Succeeded() {
 			continue
 		}
+		// Find the first blocking acquire that waited throughout the try.
 		i := slices.IndexFunc(p.Calls, func(k *index.Call) bool {
 			throughout := k.From < try.From && min(k.To, k.Canceled) >= try.To
 			return throughout && k.Waits() && k.Lock == try.Lock
@@ -211,7 +261,10 @@ func waiterWakes(p *timeline.Pass) {
 		released, since := releasedSince(p, try.Lock, try.From)
 		since = max(since, waiter.From)
 		if released == cleanly && p.Exceeds(since, try.From, p.WakeUp) {
-			s := verdict.Symptom{Kind: verdict.MissedRelease, Note: "the lock was free: still waiting", Lock: try.Lock, Client: waiter.Client, At: try.To}
+			s := verdict.Symptom{
+				Kind: verdict.MissedRelease, Note: "the lock was free: still waiting",
+				Lock: try.Lock, Client: waiter.Client, At: try.To,
+			}
 			p.Report(s, []int{waiter.Began, try.Ended, p.LastGrant(try.Lock, try.From)},
 				"still waited %s after the lock was released; the usual hand-off takes %s",
 				index.Text(try.From-since), index.Text(p.Profile.HandOff.D()))

@@ -1,5 +1,8 @@
 package liveness
 
+// This file has rule 5, termination. Calls must return, calls and replicas may fail only for a
+// reason, and a client must stop sending requests for a lock that it no longer wants.
+
 import (
 	"slices"
 	"time"
@@ -18,7 +21,8 @@ var terminationRules = []timeline.Rule{
 	{Property: verdict.CallReturns, Check: requestsEnd},
 }
 
-// callReturns checks that a call returns once the faults have healed, unless it waits for the lock.
+// callReturns checks that each call returns within p.CallLimit, once the faults have healed. A
+// blocking acquire may wait for any time, so its limit counts only from when it is canceled.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		open := index.Span{From: k.From, To: min(k.To, p.End)}
@@ -29,14 +33,18 @@ func callReturns(p *timeline.Pass) {
 			continue
 		}
 		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
-			s := verdict.Symptom{Kind: verdict.CallHangs, Note: k.Name() + " never returns", Lock: k.Lock, Client: k.Client, At: late.To}
+			s := verdict.Symptom{
+				Kind: verdict.CallHangs, Note: k.Name() + " never returns",
+				Lock: k.Lock, Client: k.Client, At: late.To,
+			}
 			p.Report(s, []int{k.Began}, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
 		}
 	}
 }
 
-// callSucceeds checks that no call fails unless a fault explains it. A lock may limit a wait if it then says that
-// it is held, but a limit is of no use unless it lets the lock ask again.
+// callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the
+// end of its lease explains the error. A blocking acquire may give up and report that the lock is
+// held, but not so soon that it has not waited at all.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
@@ -45,21 +53,26 @@ func callSucceeds(p *timeline.Pass) {
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
 		switch {
 		case k.Waits() && k.Refused() && k.To-k.From < limits.ShortestWait(p.PollEvery):
-			s.Kind, s.Note = verdict.NoWait, "gives up at once"
+			s.Kind = verdict.NoWait
+			s.Note = "gives up at once"
 			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
-		case p.Exempts(afterLongStall(p, k.To) || p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout)), index.ExemptStalled):
+		case p.Exempts(afterLongStall(p, k.To) || mayHaveTimedOut(p, k), index.ExemptStalled):
 		default:
-			s.Kind, s.Note = verdict.CallFails, k.Name()+" fails"
-			p.Report(s, []int{k.Ended}, "got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
+			s.Kind = verdict.CallFails
+			s.Note = k.Name() + " fails"
+			p.Report(s, []int{k.Ended},
+				"got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
 		}
 	}
 }
 
-// disturbed reports whether a fault may explain an error of k. After any fault a client may need time to reconnect. A
-// later grant shows that it has, so a call on that lease has an excuse only if a fault reaches into its hold.
+// disturbed reports whether a fault may explain an error of the call k. In general any earlier fault
+// may, because it is unknown how long a client needs to reconnect. But a grant proves that the
+// client has reconnected. So for a call on a grant, such as a release, a fault counts only if it
+// was not yet over when the acquire of that grant began.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
@@ -68,36 +81,47 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
 }
 
-// afterLongStall reports whether the host has stalled before a time, for long enough to end a session.
+// afterLongStall reports whether a long stall of the host began by the time at. Such a stall can
+// end a client's session with the server, and any later call of that client may then fail.
 func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.From <= at })
 }
 
-// onEndedLease reports whether k is a call on a lease that may have ended, and so may say that it has. If the
-// lease should not have ended, the rules of package safety say so.
+// mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
+// out. Only the last Period of a long call counts, because an earlier request did not end the call.
+func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
+	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
+}
+
+// onEndedLease reports whether k is a call on a lease that may have ended. An error is then the
+// right answer. Whether the lease should have ended is for package safety to check.
 func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *index.Hold) bool {
 		if h.Grant.ID != k.Grant {
 			return false
 		}
+		// The lease has certainly ended if it was lost, was over before k, or was taken over before k.
 		_, lost := p.LostAt(h)
 		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
+		// It may also have expired unnoticed, or have been released by a thread that shares it.
 		return ended || p.UnavoidableExpiry(h) <= k.To || p.SharedWithThread(h)
 	})
 }
 
-// ReplicaSucceeds checks that no replica exits with an error before the first fault. A program that does so
-// whenever the lock is held may, unless it has worked.
+// ReplicaSucceeds checks that no replica exits with an error before the first fault. Some programs
+// report a held lock by exiting with an error. Such an exit is allowed if the process has not
+// worked, because a process that has worked did get the lock.
 func ReplicaSucceeds(p *timeline.Pass) {
-	worked := map[int]bool{} // since its start, by client
+	worked := map[int]bool{} // by client: whether its current process has worked
 	for i, e := range p.Index.Events {
 		at := e.Time()
 		switch {
 		case e.Op == history.OpStart, e.Op == history.OpWork, e.Op == history.OpTask:
 			worked[e.Client] = e.Op != history.OpStart
-		case e.Op == history.OpExit && e.Phase == history.Info: // it was killed, which is a fault
-			return
+		case e.Op == history.OpExit && e.Phase == history.Info:
+			return // the replica was killed, which counts as the first fault
 		case e.Op != history.OpExit || len(p.Faults) > 0 && p.Faults[0].From <= at:
+			// Only exits before the first fault are checked.
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
@@ -110,7 +134,8 @@ func ReplicaSucceeds(p *timeline.Pass) {
 	}
 }
 
-// requestsEnd checks that a client stops sending requests for a lock that it has given up.
+// requestsEnd checks that a client stops sending requests for a lock within p.Silence after it has
+// given the lock up and the faults have healed. The typical bug is a renewal loop that never stops.
 func requestsEnd(p *timeline.Pass) {
 	for i, q := range p.Index.Events {
 		if q.Op != history.OpRequest || q.Lock == "" {
@@ -129,12 +154,14 @@ func requestsEnd(p *timeline.Pass) {
 	}
 }
 
-// idleSince returns when a client's last call on a lock returned. ok is false if it has made none by a time, or
-// has one in progress, or has a grant that it has not released.
+// idleSince reports whether a client is done with a lock at the time at: it has made calls on the
+// lock, all of them have returned, and it has given up every grant. If so, since is when the last
+// of those calls returned.
 func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (since time.Duration, ok bool) {
 	for _, k := range p.Calls {
 		if k.Client == client && k.Lock == lock && k.From <= at {
-			since, ok = max(since, k.To), true
+			since = max(since, k.To)
+			ok = true
 		}
 	}
 	holds := func(h *index.Hold) bool { return h.Client == client && h.From <= at && at <= h.Grant.GivenUp() }
