@@ -1,5 +1,7 @@
 package tasks
 
+// This file decides whether a fault or a stall can explain why a task ran twice or was lost.
+
 import (
 	"slices"
 	"time"
@@ -11,18 +13,21 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// held returns the longest time for which the process of a run can have had its task. Claims and acknowledgments
-// are not in the history.
+// held returns the longest time for which the process of the run r can have owned the task t, from
+// its claim to its acknowledgment. The history shows neither of those, so the run is extended by a
+// margin at both ends, within the life of the process.
 func held(p *timeline.Pass, t *history.Task, r *history.TaskRun) index.Span {
-	claimed := r.From - limits.TaskMargin(&p.Params)
-	if t.Submissions > 0 {
+	margin := limits.TaskMargin(&p.Params)
+	claimed := r.From - margin
+	if t.Submissions > 0 { // the process may have fetched the task as soon as it was submitted
 		claimed = min(claimed, t.Known)
 	}
-	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+limits.TaskMargin(&p.Params), r.Process.To)}
+	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+margin, r.Process.To)}
 }
 
-// interrupted reports whether something that began before a time has kept the process of a run from renewing or
-// acknowledging its task.
+// interrupted reports whether the process of the run r may have been kept from renewing its claim
+// on the task t, or from acknowledging t. A failure of the process, a long stall or a fault can do
+// that, if it happens while the process owns the task, and begins by the time before.
 func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before time.Duration) bool {
 	has := held(p, t, r)
 	has.To = min(has.To, before)
@@ -33,53 +38,66 @@ func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before t
 		switch {
 		case !f.Hits(r.Process.Client), harmless(p, f):
 			return false
-		case f.Impact() == fault.Kills: // it does nothing to the next process
+		case f.Impact() == fault.Kills:
+			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
 			return has.Overlaps(f.From, f.From)
-		case isolates(f) && f.From < has.From && r.From < f.To: // the process cannot have claimed the task
+		case isolates(f) && f.From < has.From && r.From < f.To:
+			// The process was cut off for the whole time in which it could have claimed the task. It
+			// ran the task without a claim, and the fault is no excuse for that.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
 	})
 }
 
-// harmless reports whether a correct queue neither repeats nor loses a task because of f.
+// harmless reports whether a correct queue neither repeats nor loses a task because of f. That is
+// true of a replica's wrong clock, and of a delay that leaves time to renew a claim.
 func harmless(p *timeline.Pass, f timeline.Fault) bool {
 	return f.Impact() == fault.Skews || f.Impact() == fault.Delays && p.IsBrief(f)
 }
 
-// stalled reports whether the host stalled between two times, for long enough to act as a pause.
+// stalled reports whether a long stall of the host overlaps the time between from and to. A long
+// stall acts like a pause of every replica; see [limits.LongStall].
 func stalled(p *timeline.Pass, from, to time.Duration) bool {
 	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.Overlaps(from, to) })
 }
 
-// isolates reports whether no request is served during f.
+// isolates reports whether a replica that f hits cannot reach the server at all while f lasts.
 func isolates(f timeline.Fault) bool {
 	return slices.Contains([]fault.Effect{fault.Partition, fault.Disconnect, fault.StoreDown, fault.StoreRestart}, f.Effect)
 }
 
-// mayBeDropped reports whether a fault before a time can explain why a task with at-most-once delivery is unfinished.
-// One that never began may have been on its way to any replica.
+// mayBeDropped reports whether a fault or a stall can explain why a queue with at-most-once delivery
+// has not finished the task t by the time before.
 func mayBeDropped(p *timeline.Pass, t *history.Task, before time.Duration) bool {
 	if len(t.Runs) > 0 {
 		return interrupted(p, t, t.Runs[0], before)
 	}
+	// A task that never began may have been on its way to any replica. So the start or the end of any
+	// harmful fault explains its loss, from shortly before the submission on.
+	margin := limits.TaskMargin(&p.Params)
 	for i, e := range p.Index.Events {
-		if e.Op != history.OpFault || e.Time() < t.Known-limits.TaskMargin(&p.Params) || e.Time() >= before {
+		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
 			continue
 		}
 		if !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return (f.Began == i || f.Ended == i) && harmless(p, f) }) {
 			return true
 		}
 	}
-	return stalled(p, t.Known, t.Known+limits.TaskMargin(&p.Params))
+	return stalled(p, t.Known, t.Known+margin)
 }
 
-// serverFailed reports whether the server broke its guarantees between two times.
+// serverFailed reports whether the server broke its own guarantees between from and to, for example
+// by losing a write.
 func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
-	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.Impact() == fault.BreaksContract && f.Overlaps(from, to) })
+	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Impact() == fault.BreaksContract && f.Overlaps(from, to)
+	})
 }
 
-// serverWasDown reports whether the load, which has no proxy, may have got an error for what it printed at a time.
+// serverWasDown reports whether a restart or a failover had stopped the server at the time at, or
+// just before. Only then can a submission fail, because the load does not go through the proxy that
+// injects the other faults.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.OfServer() && f.Fault.Span() == fault.Recovering && f.Overlaps(at-limits.WorkSlack, at)

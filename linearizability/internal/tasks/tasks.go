@@ -1,5 +1,23 @@
-// Package tasks has the rules of docs/reference/tasks.md, for replicas that take turns at tasks: each task runs once,
-// none is lost, and each replica goes on taking them.
+// Package tasks checks the history of a task queue: each task runs once, no task is lost, and every
+// worker goes on taking tasks. These are the rules of docs/reference/tasks.md. For such a history,
+// they take the place of the rules for a lock.
+//
+// Begin with [Rules]. Each check is a function that reads the history from a [timeline.Pass], and
+// reports what it finds to that pass. interruption.go decides which faults excuse a failure.
+//
+// The comments use these terms:
+//
+//   - A replica is one instance of the program that takes the tasks. It is a client in the history,
+//     and gets a new process whenever it is restarted.
+//   - The load is a separate program that submits the tasks. It is optional, because replicas may
+//     also schedule tasks by themselves.
+//   - A run is one attempt of a process at a task. The process claims the task from the server
+//     before the run, and acknowledges it afterwards.
+//   - The drain is a time after the fault in which the load is paused, so that all tasks can finish.
+//   - A queue declares its delivery. With at-least-once delivery it may repeat a task that a fault
+//     interrupts, and with at-most-once delivery it may drop that task.
+//   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
+//     graded as a limitation: a failure that the declared kind of queue cannot prevent.
 package tasks
 
 import (
@@ -14,7 +32,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Properties returns the properties that the rules decide, without results.
+// Properties returns the properties that make up the verdict on a history of tasks. Each is
+// NotApplicable until the caller has applied the Rules.
 func Properties() []verdict.Property {
 	return []verdict.Property{
 		{Name: verdict.RunsOnce, Class: verdict.Safety, Verdict: verdict.NotApplicable},
@@ -22,7 +41,7 @@ func Properties() []verdict.Property {
 	}
 }
 
-// Rules returns the rules in the order of the specification.
+// Rules returns the checks of this package, in the order of docs/reference/tasks.md.
 func Rules() []timeline.Rule {
 	return []timeline.Rule{
 		{Property: verdict.RunsOnce, Check: runsOnce},
@@ -32,47 +51,65 @@ func Rules() []timeline.Rule {
 	}
 }
 
-// What a program lacks if a symptom is a limitation.
+// The values of Symptom.Lacks. Each names what a queue would need to avoid a limitation.
 const (
 	exactlyOnce    = "exactly-once delivery"
 	reliableServer = "a server that keeps its guarantees"
 )
 
-// excuse makes s a limitation.
-func excuse(s *verdict.Symptom, lacks string) { s.Grade, s.Lacks = verdict.GradeLimitation, lacks }
+// excuse grades s as a limitation. lacks names what the queue would need to avoid it.
+func excuse(s *verdict.Symptom, lacks string) {
+	s.Grade = verdict.GradeLimitation
+	s.Lacks = lacks
+}
 
-// runsOnce checks that no task begins more often than it was submitted. With at-least-once delivery, each run that
-// was interrupted excuses one more.
+// runsOnce checks that no task begins more often than it was submitted. With at-least-once delivery,
+// each run that was interrupted excuses one further run, which is then only a limitation.
 func runsOnce(p *timeline.Pass) {
 	for _, t := range history.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
-		allowed := max(1, t.Submissions)
+		allowed := max(1, t.Submissions) // a task without a recorded submission may run once
 		for n := allowed; n < len(t.Runs); n++ {
 			previous, again := t.Runs[n-1], t.Runs[n]
-			s := verdict.Symptom{Kind: verdict.RanTwice, Note: "the task runs twice", Task: t.ID, Client: again.Process.Client, At: again.From}
-			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *history.TaskRun) bool { return interrupted(p, t, r, s.At) })
+			s := verdict.Symptom{
+				Kind: verdict.RanTwice, Note: "the task runs twice",
+				Task: t.ID, Client: again.Process.Client, At: again.From,
+			}
+			// whole has the runs up to this one that nothing had interrupted when this one began.
+			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *history.TaskRun) bool {
+				return interrupted(p, t, r, s.At)
+			})
 			switch {
 			case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), s.At):
 				excuse(&s, reliableServer)
 			case p.Contract.Delivery == history.AtLeastOnce && len(whole) <= allowed:
 				excuse(&s, exactlyOnce)
 			}
-			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier", t.ID, previous.Process.Client, index.Text(again.From-previous.From))
+			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier",
+				t.ID, previous.Process.Client, index.Text(again.From-previous.From))
 		}
 	}
 }
 
-// noneIsLost checks that the tasks from before the drain have finished by its end, if that has left them the time.
+// noneIsLost checks that every task from before the drain has finished by the end of the drain. An
+// unfinished task counts as lost only if the drain has left the replicas enough time for it.
 func noneIsLost(p *timeline.Pass) {
-	h, m := p.Index.Events, p.Profile.Work.Tasks
+	h := p.Index.Events
+	m := p.Profile.Work.Tasks
 	began := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpDrain })
 	ended := p.LastEvent(0, p.End, history.OpDrain)
-	if began == ended {
+	if began == ended { // there was no drain, or it did not end
 		return
 	}
-	log, end := history.Tasks(h[:ended]), h[ended].Time()
+	log := history.Tasks(h[:ended])
+	end := h[ended].Time()
+
+	// The timeout counts from when the replicas had worked off the load's backlog, because until then
+	// a task may just have been waiting for its turn.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
-	overdue, atMostOnce := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params)), p.Contract.Delivery == history.AtMostOnce
+	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
+	atMostOnce := p.Contract.Delivery == history.AtMostOnce
+
 	for _, t := range log.Unfinished(m, h[began].Time()) {
 		s := verdict.Symptom{Kind: verdict.TaskLost, Note: "the task is lost", Task: t.ID, Client: victim(h), At: end}
 		format := "never began task %s, nor did any other replica in %s"
@@ -80,10 +117,13 @@ func noneIsLost(p *timeline.Pass) {
 			s.Client = t.Runs[len(t.Runs)-1].Process.Client
 			format = "began task %s, but no replica finished it in %s"
 		}
+		// With at-most-once delivery, a task whose process has exited must not begin again. Its loss is
+		// final, and there is no need to wait for the timeout.
 		switch final := atMostOnce && t.Abandoned(); {
 		case !overdue && !final:
 			continue
-		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome): // the load may ignore errors
+		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome):
+			// The task may never have been queued, because a load may print a task's ID despite an error.
 			continue
 		case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), end):
 			excuse(&s, reliableServer)
@@ -94,11 +134,13 @@ func noneIsLost(p *timeline.Pass) {
 	}
 }
 
-// replicaGoesOn checks that the history does not end with a long time in which no task began. Before that, the script has
-// killed the replicas that take tasks, so that they cannot hide one that does not.
+// replicaGoesOn checks that no replica has stopped taking tasks. A working replica would hide a
+// stuck replica by taking all the tasks, so a probe ends by killing the replicas that do take tasks.
+// If the history then ends with a long time in which no task began, the survivors are stuck.
 func replicaGoesOn(p *timeline.Pass) {
 	h := p.Index.Events
-	var since, submitted time.Duration
+	var since time.Duration     // the last time that a task began, or a fault or the drain began or ended
+	var submitted time.Duration // the time of the last submission
 	for _, e := range h {
 		begins := e.Op == history.OpTask && e.Phase == history.Invoke
 		switch {
@@ -108,15 +150,19 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
+	// The replicas may rightly be idle if the load reports its submissions, and has made no new one.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
 	}
+
+	// Report each replica that was not killed, and cite the kills of the others.
 	idle := index.Text(p.End - since)
-	var survivors, kills []int
+	var survivors []int // clients
+	var kills []int     // indexes of events
 	for client := range p.Clients {
 		switch last := p.LastEvent(client, p.End, history.OpStart, history.OpExit); {
-		case last < 0:
+		case last < 0: // the replica was never started
 		case h[last].Op == history.OpExit && h[last].Phase == history.Info:
 			kills = append(kills, last)
 		default:
@@ -125,7 +171,7 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 	for _, client := range survivors {
 		s := verdict.Symptom{Kind: verdict.TakesNoTasks, Note: "takes no task for " + idle, Client: client, At: p.End}
-		if serverFailed(p, 0, p.End) { // it may have lost a schedule
+		if serverFailed(p, 0, p.End) { // the server may have lost the schedule that creates the tasks
 			excuse(&s, reliableServer)
 		}
 		p.Report(s, append([]int{p.LastEvent(client, p.End, history.OpTask)}, kills...),
@@ -133,7 +179,8 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 }
 
-// victim returns the client of the first fault, or 0.
+// victim returns the replica that the first fault hit. It returns 0 if there was no fault, or if
+// the fault hit the server.
 func victim(h history.Events) int {
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault }); i >= 0 {
 		return h[i].Client
@@ -141,11 +188,14 @@ func victim(h history.Events) int {
 	return 0
 }
 
-// cite returns the events of a task up to a time, and the last exit of each replica since its first.
+// cite returns the indexes of the events that a report about the task t should show, up to the time
+// until. They are the task's own events, and the last exit of each replica that has exited since
+// the task became known.
 func cite(p *timeline.Pass, t *history.Task, until time.Duration) []int {
 	events := slices.DeleteFunc(slices.Clone(t.Events), func(i int) bool { return p.Index.Events[i].Time() > until })
 	for client := range p.Clients {
-		if exit := p.LastEvent(client, until, history.OpExit); exit >= 0 && p.Index.Events[exit].Time() > t.Known-limits.WorkSlack {
+		exit := p.LastEvent(client, until, history.OpExit)
+		if exit >= 0 && p.Index.Events[exit].Time() > t.Known-limits.WorkSlack {
 			events = append(events, exit)
 		}
 	}
