@@ -1,5 +1,8 @@
 package model
 
+// This file runs porcupine. It divides a long run into windows of consecutive holds, limits the
+// work spent on each window, and shrinks a window that is not linearizable to a few holds.
+
 import (
 	"cmp"
 	"context"
@@ -12,23 +15,31 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// ErrTooHard means that porcupine could not decide within its limit. The limit counts the steps of the
-// model and not time, so that the result is the same on every machine.
+// ErrTooHard means that porcupine could not decide within its limit. The limit is a number of steps
+// of the model instead of a time, so that the result is the same on every machine.
 var ErrTooHard = errors.New("the search took too many steps")
 
 const (
-	// windowSize is how many holds porcupine gets at a time. Its time and memory grow with their square.
+	// windowSize is how many new holds each window has. Porcupine gets one window at a time,
+	// because its time and memory grow with the square of the number of holds.
 	windowSize = 512
-	// callSteps limits one call of porcupine, and windowSteps all calls for one window.
-	callSteps   = 200_000
+	// callSteps is how many steps of the model one call of porcupine may take.
+	callSteps = 200_000
+	// windowSteps is how many steps all calls for one window may take together. Shrinking a
+	// conflict takes many calls.
 	windowSteps = 20 * callSteps
 	// shownHolds is how many holds a visualization has around a conflict.
 	shownHolds = 40
 )
 
-// Conflict returns holds of one lock that are not linearizable for m, or nil if all are. None of them
-// can be left out, and the first is the one whose acquire or report completed the conflict. Their IDs must differ.
-// If there is no answer, the error is ErrTooHard or that of ctx.
+// Conflict checks whether the holds of one lock are linearizable for m. The holds must have
+// distinct IDs. It returns nil if they are linearizable.
+//
+// Otherwise it returns a conflict: a subset of the holds from which no hold can be left out. The
+// first element is the latest hold, whose acquire or report completed the conflict. If only reports
+// are at fault, the conflict lists those reports without the holds that they contradict.
+//
+// If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 	var undecided error
 	for _, window := range windows(withoutImpliedReports(holds)) {
@@ -42,15 +53,18 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 	return nil, undecided
 }
 
-// withoutImpliedReports leaves out each report whose interval contains that of another report about the
-// same client. Both can take effect at the same instant, so the longer one says nothing new. But porcupine
-// may try every subset of the reports that are concurrent.
+// withoutImpliedReports returns the holds without the redundant reports. A report is redundant if
+// its interval contains the interval of another report that names the same client: an instant that
+// explains the shorter report also explains the longer report. Dropping these reports matters
+// because porcupine may try every subset of the reports that are concurrent.
 func withoutImpliedReports(holds []*Hold) []*Hold {
 	reports, kept := partition(holds, Reported)
+	// Sort by end, and for equal ends put the shorter report first. A report then contains an
+	// earlier report of the list exactly if that earlier report starts at the same time or later.
 	slices.SortStableFunc(reports, func(a, b *Hold) int {
 		return cmp.Or(cmp.Compare(a.Acquire.To, b.Acquire.To), cmp.Compare(b.Acquire.From, a.Acquire.From))
 	})
-	latestStart := map[int]time.Duration{} // for each client, among the reports that end no later
+	latestStart := map[int]time.Duration{} // by client, among the reports visited so far
 	for _, r := range reports {
 		if start, ok := latestStart[r.Client]; !ok || r.Acquire.From > start {
 			latestStart[r.Client] = r.Acquire.From
@@ -60,13 +74,19 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 	return kept
 }
 
-// windows divides holds by time. Each window also has the earlier holds that it depends on: those that may
-// last into it, and the last writer, for its token. Leaving out a hold only leaves the lock free for longer,
-// so a conflict in a window is a conflict among all holds.
+// windows divides the holds into groups that porcupine can check separately. Each window has up to
+// windowSize consecutive holds, and also the earlier holds on which those depend (see lasting).
+//
+// A conflict in a window is also a conflict among all holds, because leaving out a hold only leaves
+// the lock free for longer.
 func windows(holds []*Hold) (all [][]*Hold) {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
-	begins, begin := make([]time.Duration, len(chunks)), Never // from when each chunk or a later one depends on other holds
+	// begins[i] is the earliest time at which the state of the lock matters to chunk i or to a
+	// later chunk. For a report that is the start of its interval, because a hold that ended during
+	// the interval may explain the report.
+	begins := make([]time.Duration, len(chunks))
+	begin := Never
 	for i, chunk := range slices.Backward(chunks) {
 		begin = min(begin, chunk[0].position())
 		for _, h := range chunk {
@@ -76,6 +96,7 @@ func windows(holds []*Hold) (all [][]*Hold) {
 		}
 		begins[i] = begin
 	}
+	// Carry the holds that still matter from each window into the next.
 	var earlier []*Hold
 	for i, chunk := range chunks {
 		earlier = lasting(earlier, begins[i])
@@ -85,7 +106,9 @@ func windows(holds []*Hold) (all [][]*Hold) {
 	return all
 }
 
-// position returns from when a hold can matter for the others.
+// position returns the time by which h is sorted into windows. For a grant or a report, it is the
+// time by which the operation has certainly taken effect. For an indeterminate acquire, it is the
+// earliest time at which the acquire may take effect and so explain a report.
 func (h *Hold) position() time.Duration {
 	if h.Kind == Indeterminate {
 		return h.Acquire.From
@@ -93,12 +116,15 @@ func (h *Hold) position() time.Duration {
 	return h.Acquire.To
 }
 
-// byPosition puts a report after all holds that may explain it.
+// byPosition orders holds by position. At the same position reports come last, so that a report
+// follows all holds that may explain it.
 func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// lasting returns those of some holds, which are in order, that may last until a time, and the last writer before it.
+// lasting returns the holds that still matter at the time until. These are the holds that may last
+// until then, and the last writer that was granted before then, because later tokens must exceed
+// that writer's token. The given holds must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	var writer *Hold
 	for _, h := range holds {
@@ -107,6 +133,8 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 		}
 	}
 	for _, h := range holds {
+		// A hold that was acquired before the writer, and that may have ended, has lost the lock to
+		// the writer, however far its End reaches.
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {
@@ -116,18 +144,23 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	return kept
 }
 
-// A search is the calls of porcupine for one window.
+// A search checks one window. It calls porcupine several times, and the calls share a budget of
+// steps.
 type search struct {
 	ctx   context.Context
 	model Model
-	left  int // steps
+	left  int // how many steps of the budget remain
 }
 
+// conflict is like [Conflict], for the holds of one window.
 func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 	if s.check(holds) == porcupine.Ok {
 		return nil, nil
 	}
-	// A report depends on the holds that explain it, so only one of the two kinds can be thinned out.
+	// Choose the suspects, which are the holds to shrink. Grants and reports cannot be shrunk
+	// together, because dropping a grant could leave a correct report without its explanation. So
+	// if the grants are linearizable by themselves, shrink the reports and keep all other holds.
+	// Otherwise shrink the grants and ignore all other holds.
 	suspects, rest := partition(holds, Granted)
 	if len(rest) > 0 && s.check(suspects) == porcupine.Ok {
 		suspects, rest = partition(holds, Reported)
@@ -135,12 +168,14 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 		rest = nil
 	}
 	needed := s.shrink(suspects, rest)
+	// shrink treats an undecided check like a failed check, so its result must be confirmed.
 	if s.check(slices.Concat(rest, needed)) != porcupine.Illegal {
 		return nil, cmp.Or(s.ctx.Err(), ErrTooHard)
 	}
 	return needed, nil
 }
 
+// partition separates the holds of the given kind from all other holds.
 func partition(holds []*Hold, kind Kind) (in, out []*Hold) {
 	for _, h := range holds {
 		if h.Kind == kind {
@@ -152,19 +187,28 @@ func partition(holds []*Hold, kind Kind) (in, out []*Hold) {
 	return in, out
 }
 
-// shrink returns the suspects without which the others and rest would be linearizable. It repeatedly
-// takes the last one of the shortest prefix that is not. Even if porcupine cannot decide about all
-// suspects, it often can about those that remain.
+// shrink returns a minimal subset of the suspects that is not linearizable together with rest,
+// latest hold first. The suspects must be sorted by position.
+//
+// Each round searches for the shortest prefix of the suspects that fails the check, together with
+// rest and the holds found so far. The last hold of that prefix is needed for the conflict, and the
+// suspects after it are dropped. A check that porcupine cannot decide counts as failed, because
+// porcupine can often decide about the few holds that remain in the end.
 func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 	for {
-		n := sort.Search(len(suspects), func(n int) bool { return s.check(slices.Concat(rest, suspects[:n], needed)) != porcupine.Ok })
+		n := sort.Search(len(suspects), func(n int) bool {
+			return s.check(slices.Concat(rest, suspects[:n], needed)) != porcupine.Ok
+		})
 		if n == 0 {
 			return needed
 		}
-		needed, suspects = append(needed, suspects[n-1]), suspects[:n-1]
+		needed = append(needed, suspects[n-1])
+		suspects = suspects[:n-1]
 	}
 }
 
+// check asks porcupine once whether the holds are linearizable. The result is Unknown if the steps
+// ran out or the context is done.
 func (s *search) check(holds []*Hold) porcupine.CheckResult {
 	spec, ops := s.model.encode(holds)
 	spec, exhausted := s.limited(spec, len(ops))
@@ -177,52 +221,71 @@ func (s *search) check(holds []*Hold) porcupine.CheckResult {
 	return porcupine.Illegal
 }
 
-// withoutTies replaces the times of operations by ranks, in which no two steps that have a turn are
-// simultaneous. Porcupine would otherwise try them in every order.
+// withoutTies replaces the times of the operations by their ranks, so that steps at the same
+// instant are ordered by their turns. Porcupine would otherwise try those steps in every order.
+// Steps with anyTurn remain concurrent with each other. withoutTies modifies ops and returns it.
 func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
+	// An endpoint is the call or the return of an operation.
 	type endpoint struct {
-		at   *int64
+		at   *int64 // points to the operation's Call or Return
 		turn turn
-		rank int // among those with the same time and turn
+		rank int // orders the endpoints that have the same time and turn
 	}
 	var all []endpoint
 	for i := range ops {
-		turn, call, ret := ops[i].Input.(step).turn, 2*i, 2*i+1
-		if turn == anyTurn { // all calls come before all returns
+		turn := ops[i].Input.(step).turn
+		// A step with a turn returns before the next step is called, which fixes their order.
+		call, ret := 2*i, 2*i+1
+		if turn == anyTurn {
+			// All calls come before all returns, so that these steps overlap.
 			call, ret = 0, 1
 		}
 		all = append(all, endpoint{&ops[i].Call, turn, call}, endpoint{&ops[i].Return, turn, ret})
 	}
-	slices.SortStableFunc(all, func(a, b endpoint) int { return cmp.Or(cmp.Compare(*a.at, *b.at), int(a.turn-b.turn), a.rank-b.rank) })
+	slices.SortStableFunc(all, func(a, b endpoint) int {
+		return cmp.Or(cmp.Compare(*a.at, *b.at), int(a.turn-b.turn), a.rank-b.rank)
+	})
 	for rank, e := range all {
 		*e.at = int64(rank)
 	}
 	return ops
 }
 
-// limited returns a model that rejects every step once the limits are reached, which ends the search, and a
-// function that reports whether that has happened. Porcupine calls a model from one goroutine, and waits for it.
+// limited returns a copy of spec that charges each step to the budget of s, for one call of
+// porcupine with the given number of operations. Once the call has used callSteps, or the budget is
+// spent, or the context is done, the copy rejects every step, which quickly ends the call.
+// Porcupine then answers "not linearizable", so the caller must ignore the answer if exhausted
+// returns true.
+//
+// s.left needs no mutex, because porcupine calls a model from one goroutine and waits for that
+// goroutine.
 func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Model, exhausted func() bool) {
-	cost := 1 + operations/(8*windowSize) // porcupine keeps a bit for each operation in each step
-	step, stopAt := spec.Step, max(0, s.left-callSteps)
+	// A step costs more in a large window, because porcupine copies a bit for each operation.
+	cost := 1 + operations/(8*windowSize)
+	step := spec.Step
+	stopAt := max(0, s.left-callSteps)
 	exhausted = func() bool { return s.left <= stopAt || s.ctx.Err() != nil }
-	spec.StepContext = nil
+	spec.StepContext = nil // porcupine would call it instead of Step
 	spec.Step = func(state, input, output any) (bool, any) {
 		if exhausted() {
 			return false, state
 		}
-		states, _ := state.([]any) // of a nondeterministic model
+		// The state of a nondeterministic model is a set of states, and each of them takes a step.
+		states, _ := state.([]any)
 		s.left -= cost * max(1, len(states))
 		return step(state, input, output)
 	}
 	return spec, exhausted
 }
 
-// Visualize writes porcupine's visualization as a self-contained HTML page. It shows a result of
-// [Conflict] among the holds around it, or the first holds if that is empty. There must be a hold. Operations that never end are cut off
-// after the time end.
+// Visualize writes porcupine's visualization as a self-contained HTML page. The page shows
+// conflict, which is a result of [Conflict], among the holds around it. If conflict is empty, the
+// page shows the first holds. holds must not be empty. end is the end of the run: operations that
+// last longer are cut off just after it.
 func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration) error {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
+	// Select the holds around the conflict, the earlier holds that they depend on, and the conflict
+	// itself.
 	first := 0
 	if len(conflict) > 0 {
 		first = max(0, slices.Index(holds, conflict[0])-shownHolds/2)
@@ -236,9 +299,12 @@ func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration)
 	}
 	spec, ops := m.encode(shown)
 	for i := range ops {
-		ops[i].Call, ops[i].Return = min(ops[i].Call, int64(end)+1), min(ops[i].Return, int64(end)+1)
+		ops[i].Call = min(ops[i].Call, int64(end)+1)
+		ops[i].Return = min(ops[i].Return, int64(end)+1)
 	}
 	spec.DescribeOperation = func(input, _ any) string { return input.(step).String() }
+	// Porcupine draws the orders that it has tried, so the check must be run again on the selected
+	// holds.
 	limited, _ := (&search{ctx: context.Background(), left: callSteps}).limited(spec, len(ops))
 	_, info := porcupine.CheckOperationsVerbose(limited, ops, 0)
 	return porcupine.Visualize(spec, info, w)

@@ -1,8 +1,20 @@
-// Package model has the sequential models of a lock, and asks porcupine
-// (github.com/anishathalye/porcupine) whether a set of holds is linearizable for them.
+// Package model defines how a correct lock behaves when its operations happen one at a time. It
+// asks porcupine (github.com/anishathalye/porcupine), a linearizability checker, whether the
+// recorded behavior of a real lock fits that definition.
 //
-// [Lock] is the model of mutual exclusion. [Lease] also checks what a lock says about its holder.
-// The package knows nothing about histories, faults or promises: its callers turn those into holds.
+// The input is a set of holds. A [Hold] is one client's possession of a lock, with an interval in
+// which it began and an interval in which it ended. The holds are linearizable if one instant can
+// be chosen in each interval so that the model allows the resulting order of operations. If they
+// are not, the few holds that show this are called a conflict. All times are true times: they count
+// from the start of the run, and do not depend on any client's clock.
+//
+// There are two models. [Lock] checks mutual exclusion. [Lease] also checks the responses in which
+// a lock names its holder. In both, a writer is an exclusive holder and a reader is a shared
+// holder, and a permit is room for one writer or for any number of readers. A semaphore has several
+// permits.
+//
+// The package knows nothing about histories, faults or promises, which its callers turn into holds.
+// Begin with [Hold] and [Lock], and then read [Conflict], which runs the search.
 package model
 
 import (
@@ -12,7 +24,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Never is later than every event.
+// Never is the time of something that does not happen. It is later than every event.
 const Never = time.Duration(1) << 62
 
 // An Interval is the closed interval of true time in which an operation took effect.
@@ -24,69 +36,105 @@ func At(t time.Duration) Interval { return Interval{t, t} }
 // A Hold is one client's possession of a lock. The lock was acquired at some instant in Acquire, and
 // was given up or expired at some instant in End, which may reach to Never.
 type Hold struct {
-	// ID is for the caller, to recognize the hold in a result.
-	ID           int
-	Kind         Kind
-	Client       int
-	Shared       bool
-	Token        uint64 // 0 if unknown
-	Acquire, End Interval
+	// ID identifies the hold. The caller chooses it, and uses it to recognize the hold in a result.
+	ID int
+	// Kind says what is known about the hold.
+	Kind Kind
+	// Client is the index of the client that has the hold.
+	Client int
+	// Shared is true for a reader and false for a writer.
+	Shared bool
+	// Token is the fencing token of the hold, or 0 if the token is unknown.
+	Token uint64
+	// Acquire is the interval in which the client got the lock.
+	Acquire Interval
+	// End is the interval in which the client stopped having the lock.
+	End Interval
 
-	// Reacquired means that the client may have held this lease already, and so may keep its token.
+	// Reacquired means that the acquire may have returned a lease that the client already had. The
+	// hold may then repeat that lease's token instead of having a greater token.
 	Reacquired bool
-	// Gap is a part of End in which the hold cannot have ended, because its release could no longer
-	// take effect and its lease had not yet expired. Only Lease reads it.
+	// Gap is a part of End in which the hold cannot have ended. It arises when a release has an
+	// unknown outcome: from Gap.From on the release can no longer take effect, and until Gap.To the
+	// lease cannot expire. There is no gap unless Gap.From is before Gap.To. Only [Lease] uses Gap.
 	Gap Interval
 }
 
-// Kind says what is known about a hold. Only Lease accepts other kinds than Granted.
+// Kind says what is known about a hold. [Lock] accepts only Granted holds, and [Lease] accepts all
+// kinds.
 type Kind uint8
 
 // The kinds of holds.
 const (
 	// Granted means that an acquire succeeded.
 	Granted Kind = iota
-	// Indeterminate means that an acquire has an unknown outcome. If it took effect, it may end at any time.
+	// Indeterminate means that an acquire has an unknown outcome, for example because its reply was
+	// lost. If the acquire took effect, the hold may end at any time.
 	Indeterminate
-	// Reported means that a response named the client as the holder, at some instant in Acquire.
+	// Reported means that a response, such as a refused acquire, named Client as the holder. This
+	// "report" is not a hold of its own. It claims that Client had the lock at some instant in
+	// Acquire, so another hold of that client must explain it.
 	Reported
 )
 
-// excludes reports whether two holds need a permit each.
+// excludes reports whether h and other cannot share a permit. Only two readers can share a permit.
 func (h *Hold) excludes(other *Hold) bool { return !h.Shared || !other.Shared }
 
-// A Model is a sequential specification of a lock.
+// A Model defines how a correct lock behaves when its operations happen one at a time. [Lock] and
+// [Lease] implement it.
 type Model interface {
-	// encode returns the specification and the holds in porcupine's terms.
+	// encode returns the model in the form that porcupine needs, and the operations that stand for
+	// the holds.
 	encode(holds []*Hold) (porcupine.Model, []porcupine.Operation)
 }
 
-// A step is the input of an operation.
+// A step is one thing that happens to a hold, such as its acquire or its end. Porcupine passes
+// steps to the model as the inputs of operations.
 type step struct {
+	// verb says what happens. It is acquires, ends, or one of the further verbs in lease.go.
 	verb string
 	*Hold
-	// turn is its best place among the steps at the same time, if it takes one instant.
+	// turn orders the step among other steps that happen at the same instant.
 	turn turn
 }
 
+// A turn is the place of a step among the steps at the same instant. Porcupine would try
+// simultaneous steps in every order, which is slow. Often one order is known to be the most
+// favorable to the lock, so that no other order needs to be tried. For example, if one hold ends at
+// the instant at which another begins, the end should come first. See withoutTies.
 type turn int8
 
-const first, anyTurn, last turn = -1, 0, 1
+const (
+	first   turn = -1 // before the other steps at that instant
+	anyTurn turn = 0  // porcupine tries every order
+	last    turn = 1  // after the other steps at that instant
+)
 
-// The verbs of both models. Porcupine's visualization shows them.
+// The verbs that both models have. Porcupine's visualization shows them as text.
 const (
 	acquires = "acquires"
 	ends     = "ends"
 )
 
-// operation returns a step of h. The steps of a grant that may have been over on arrival have no best turn.
+// operation returns the porcupine operation for a step of h that takes effect at some instant in
+// the interval during.
+//
+// The given turn is ignored in two cases. A step whose interval is longer than an instant has no
+// fixed place. Neither has any step of a hold that may have ended by the time of its grant, because
+// the turns could put the end of that hold before its own acquire.
 func operation(verb string, h *Hold, during Interval, turn turn) porcupine.Operation {
 	if h.Kind == Granted && h.End.From <= h.Acquire.To || during.From < during.To {
 		turn = anyTurn
 	}
-	return porcupine.Operation{ClientId: h.Client, Input: step{verb, h, turn}, Call: int64(during.From), Return: int64(during.To)}
+	return porcupine.Operation{
+		ClientId: h.Client,
+		Input:    step{verb, h, turn},
+		Call:     int64(during.From),
+		Return:   int64(during.To),
+	}
 }
 
+// String describes the step for the visualization, as in "c1 acquires -> token 7".
 func (s step) String() string {
 	text := fmt.Sprintf("c%d %s", s.Client, s.verb)
 	if s.Shared {
@@ -98,7 +146,7 @@ func (s step) String() string {
 	return text
 }
 
-// describeHolders returns the state of a lock in words.
+// describeHolders describes a lock with the given holders, as in "free" or "held by c0 c2".
 func describeHolders(holds []*Hold) string {
 	if len(holds) == 0 {
 		return "free"

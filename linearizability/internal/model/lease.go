@@ -7,63 +7,90 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Lease is the model of a lease lock with one permit, whose responses may name the holder.
+// Lease is the model of a lease lock with one permit. Besides the grants, it checks reports:
+// responses that name a client as the holder (see [Reported]).
 //
-// A hold may end at any time in a long interval, and an indeterminate acquire may take effect at any time
-// in one. Trying each of these times would take porcupine exponentially long. So the model postpones
-// both: a hold that may have ended stays until another needs the lock, and an indeterminate acquire takes
-// effect only when a response needs it.
+// Two things are uncertain for a long time. A hold may end at any time in a long interval, for
+// example if its holder crashed. And an indeterminate acquire, whose outcome is unknown, may take
+// effect at any time in a long interval. Trying each of these times would take porcupine
+// exponentially long, so the model postpones both decisions. A hold that may have ended keeps the
+// lock until another hold needs the lock. An indeterminate acquire takes effect only when a report
+// cannot be explained without it.
 type Lease struct {
-	// Tokens is as for Lock.
+	// Tokens requires the fencing tokens to rise in the order of the holds, as Lock.Tokens does.
 	Tokens bool
 }
 
-// The further verbs of Lease.
+// The verbs that Lease has besides acquires and ends. Most of them do not stand for an action of a
+// client, but mark the time at which a possibility opens or closes. leaseOperations assigns the
+// times.
 const (
-	mayEnd     = "may end"
-	lapses     = "is released by now or not at all"
-	expires    = "may expire"
+	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
+	mayEnd = "may end"
+	// lapses marks the start of Hold.Gap. From then on, the release can no longer take effect.
+	lapses = "is released by now or not at all"
+	// expires marks the end of Hold.Gap. From then on, the lease may expire.
+	expires = "may expire"
+	// mayAcquire marks the earliest time at which an indeterminate acquire may take effect.
 	mayAcquire = "may acquire"
-	settles    = "has acquired by now or not at all"
+	// settles marks the latest time at which an indeterminate acquire may take effect.
+	settles = "has acquired by now or not at all"
+	// isReported is a response that names the hold's client as the holder.
 	isReported = "is reported as the holder"
 )
 
 // phase is what the model knows about a hold at one point of a linearization.
 type phase uint8
 
+// The phases. The first three are for holds that have the lock, and entry.holds relies on that
+// order.
 const (
-	certain  phase = iota // it has the lock
-	endable               // it has the lock, unless another needs it
-	lapsed                // like endable, but if it still has the lock, it keeps it until it expires
-	pending               // it is indeterminate, and may yet take the lock
-	possible              // it is indeterminate, and may have taken the lock from the last holder
+	// certain means that the hold has the lock and cannot have ended.
+	certain phase = iota
+	// endable means that the hold may have ended. It keeps the lock until another hold needs the
+	// lock.
+	endable
+	// lapsed means that the hold is in its Gap: either it was released before the gap, or it lasts
+	// until the end of the gap. Another hold may take the lock, as in the phase endable. But if a
+	// report shows that the hold was not released, the hold becomes certain again.
+	lapsed
+	// pending means that an indeterminate acquire may still take the lock.
+	pending
+	// possible means that an indeterminate acquire can no longer take effect, but may already have
+	// taken the lock from the last holder.
+	possible
 )
 
+// An entry is a hold that the model is tracking, with its current phase.
 type entry struct {
 	*Hold
 	phase phase
 }
 
+// holds reports whether the model currently counts e as having the lock.
 func (e entry) holds() bool { return e.phase < pending }
 
+// leaseState is the state of the Lease model between two steps. Its methods return modified copies,
+// because porcupine returns to earlier states when it backtracks.
 type leaseState struct {
-	entries []entry // sorted by ID
+	entries []entry // the holds that have the lock or may have it, sorted by ID
 	tokens  tokenState
-	issued  int // the number of holds with a known token so far
+	issued  int // how many holds with a known token have been acquired
 }
 
-// step returns the states that can follow s. earlier is the result of earlierTokens.
+// step returns the states that can follow s after op, or nil if op is not allowed in s. Only a
+// report can lead to more than one state. earlier is the result of earlierTokens.
 func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	h := op.Hold
 	switch op.verb {
 	case acquires:
 		if s.issued < earlier[h] {
-			return nil
+			return nil // a hold with a smaller token must be acquired first
 		}
 		return m.acquire(s, h, certain)
 	case mayEnd:
 		if !s.has(h, certain) {
-			return nil
+			return nil // the hold must be acquired first
 		}
 		s = s.with(h, endable)
 	case lapses:
@@ -72,12 +99,14 @@ func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 		s = s.change(h, lapsed, endable).change(h, certain, endable)
 	case ends:
 		if s.has(h, certain) {
-			return nil
+			return nil // the step mayEnd must come first
 		}
 		s = s.without(func(e entry) bool { return e.Hold == h })
 	case mayAcquire:
 		s = s.with(h, pending)
 	case settles:
+		// If a conflicting hold certainly has the lock now, the acquire either failed or has lost
+		// the lock again, so it cannot explain any later report.
 		if s.blocks(h) {
 			s = s.without(func(e entry) bool { return e == entry{h, pending} })
 		}
@@ -88,7 +117,9 @@ func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	return []leaseState{s}
 }
 
-// acquire gives the lock to h, and ends the holds that it excludes.
+// acquire returns the state in which h has taken the lock and is in the given phase, or nil if h
+// cannot take the lock. The holds that h excludes are dropped, because they must have ended.
+// Pending acquires stay, because they may still take effect after h.
 func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 	legal := true
 	if m.Tokens {
@@ -103,17 +134,25 @@ func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 	return []leaseState{s.without(func(e entry) bool { return e.phase != pending && e.excludes(h) }).with(h, as)}
 }
 
-// report returns the states in which a client holds the lock. Of its indeterminate acquires in each mode,
-// it is enough to try the one that settles first.
+// report returns the states that explain a response which names client as the holder, or nil if
+// nothing explains the response. Either a hold of the client has the lock already, or one of the
+// client's indeterminate acquires takes the lock now.
+//
+// It is enough to try one indeterminate acquire in each mode. The acquire that settles first is the
+// best choice, because the others remain available for longer to explain later reports.
 func (m Lease) report(s leaseState, client int) (states []leaseState) {
-	first := map[bool]*Hold{} // by mode
+	first := map[bool]*Hold{} // the indeterminate acquire that settles first, by Hold.Shared
 	for _, e := range s.entries {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) }).change(e.Hold, lapsed, certain)
+			// If e still has the lock, then no settled acquire has taken the lock from e, and e was
+			// not released before its gap.
+			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
+			next = next.change(e.Hold, lapsed, certain)
 			if slices.Equal(next.entries, s.entries) {
-				return []leaseState{s} // no other explanation can leave more choices
+				// This explanation rules nothing out, so no other explanation can be better.
+				return []leaseState{s}
 			}
 			states = append(states, next)
 		case known == nil || e.Acquire.To < known.Acquire.To:
@@ -128,18 +167,21 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 	return states
 }
 
+// has reports whether h is in the phase p.
 func (s leaseState) has(h *Hold, p phase) bool { return slices.Contains(s.entries, entry{h, p}) }
 
-// blocks reports whether h cannot take the lock.
+// blocks reports whether a hold that excludes h certainly has the lock, so that h cannot take it.
 func (s leaseState) blocks(h *Hold) bool {
 	return slices.ContainsFunc(s.entries, func(e entry) bool { return e.phase == certain && e.excludes(h) })
 }
 
+// without returns s without the entries for which drop returns true.
 func (s leaseState) without(drop func(entry) bool) leaseState {
 	s.entries = slices.DeleteFunc(slices.Clone(s.entries), drop)
 	return s
 }
 
+// with returns s with h in the phase p. It adds h if s has no entry for h.
 func (s leaseState) with(h *Hold, p phase) leaseState {
 	s = s.without(func(e entry) bool { return e.Hold == h })
 	i, _ := slices.BinarySearchFunc(s.entries, h.ID, func(e entry, id int) int { return e.ID - id })
@@ -147,6 +189,8 @@ func (s leaseState) with(h *Hold, p phase) leaseState {
 	return s
 }
 
+// change returns s with h moved from one phase to another. If h is not in the first phase, change
+// returns s as it is.
 func (s leaseState) change(h *Hold, from, to phase) leaseState {
 	if s.has(h, from) {
 		return s.with(h, to)
@@ -154,37 +198,55 @@ func (s leaseState) change(h *Hold, from, to phase) leaseState {
 	return s
 }
 
-// earlierTokens returns, for each hold, how many of those with a known token must be acquired before it.
-// That follows from the rule for tokens, but lets porcupine give up a wrong order at its first step.
+// earlierTokens returns, for each hold with a known token, how many holds with known tokens must be
+// acquired before that hold. A writer must follow all holds with a smaller token. A reader must
+// follow the last writer with a smaller token, and all holds up to that writer's token.
+//
+// The counts add no rule, because they follow from tokenState.after. They only speed up the search:
+// porcupine abandons a wrong order as soon as a hold is acquired too early, and not only when the
+// skipped hold is tried.
 func earlierTokens(holds []*Hold) map[*Hold]int {
 	known := slices.DeleteFunc(slices.Clone(holds), func(h *Hold) bool { return h.Token == 0 })
 	slices.SortFunc(known, func(a, b *Hold) int { return cmp.Compare(a.Token, b.Token) })
 	earlier := map[*Hold]int{}
-	smaller, upToWriter, hasWriter := 0, 0, false // hasWriter is about the holds with the previous token
+	// The loop visits the holds in groups that have the same token.
+	smaller := 0       // the number of holds before the current group
+	upToWriter := 0    // the number of holds up to the end of the last earlier group with a writer
+	hasWriter := false // whether the current group has had a writer so far
 	for i, h := range known {
-		if h.Token > known[smaller].Token {
+		if h.Token > known[smaller].Token { // h begins a new group
 			if hasWriter {
 				upToWriter = i
 			}
-			smaller, hasWriter = i, false
+			smaller = i
+			hasWriter = false
 		}
 		earlier[h] = upToWriter
 		if !h.Shared {
-			earlier[h], hasWriter = smaller, true
+			earlier[h] = smaller
+			hasWriter = true
 		}
 	}
 	return earlier
 }
 
+// leaseOperations returns the operations that stand for h in the Lease model. At the same instant,
+// a step that opens a possibility comes first and a step that closes a possibility comes last,
+// because that order is the most favorable to the lock.
 func (h *Hold) leaseOperations() []porcupine.Operation {
 	switch h.Kind {
 	case Reported:
 		return []porcupine.Operation{operation(isReported, h, h.Acquire, anyTurn)}
 	case Indeterminate:
-		return []porcupine.Operation{operation(mayAcquire, h, At(h.Acquire.From), first), operation(settles, h, At(h.Acquire.To), last)}
+		return []porcupine.Operation{
+			operation(mayAcquire, h, At(h.Acquire.From), first),
+			operation(settles, h, At(h.Acquire.To), last),
+		}
 	}
 	ops := []porcupine.Operation{
 		operation(acquires, h, h.Acquire, anyTurn),
+		// This step must follow the acquire, so its interval reaches at least to the end of
+		// Acquire.
 		operation(mayEnd, h, Interval{h.End.From, max(h.End.From, h.Acquire.To)}, first),
 		operation(ends, h, At(h.End.To), last),
 	}
@@ -194,6 +256,8 @@ func (h *Hold) leaseOperations() []porcupine.Operation {
 	return ops
 }
 
+// encode implements Model. The porcupine model is nondeterministic, because a report may have
+// several explanations.
 func (m Lease) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 	var ops []porcupine.Operation
 	for _, h := range holds {

@@ -6,36 +6,48 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Lock is the model of mutual exclusion. A writer takes one permit, and all readers share one.
+// Lock is the model of mutual exclusion: the holders never need more permits than the lock has.
+// Each writer (exclusive holder) takes one permit, and all readers (shared holders) together take
+// one.
 type Lock struct {
+	// Permits is the number of permits: 1 for an ordinary lock, and more for a semaphore.
 	Permits int
-	// ThreadsShare lets the holds of one client share a permit.
+	// ThreadsShare lets all holds of one client share a permit. It is for locks that belong to a
+	// client and do not exclude that client's threads from each other.
 	ThreadsShare bool
-	// Tokens requires each hold to have a greater token than the earlier holds that it excludes.
+	// Tokens requires the fencing token of each hold to be greater than the tokens of the earlier
+	// holds that it excludes. See tokenState.after for the exact rule.
 	Tokens bool
 }
 
+// lockState is the state of the Lock model between two steps. Porcupine returns to earlier states
+// when it backtracks, so a step must copy holders instead of modifying the slice.
 type lockState struct {
 	holders []*Hold // sorted by ID
 	tokens  tokenState
 }
 
+// step returns the state after op, and whether op is allowed in the state s. A hold may end only
+// after it was acquired. It may be acquired only if a permit is left and its token is in order.
 func (m Lock) step(s lockState, op step) (next lockState, legal bool) {
 	i, held := slices.BinarySearchFunc(s.holders, op.ID, func(h *Hold, id int) int { return h.ID - id })
 	if op.verb == ends {
 		s.holders = slices.DeleteFunc(slices.Clone(s.holders), func(h *Hold) bool { return h == op.Hold })
 		return s, held
 	}
-	s.holders, legal = slices.Insert(slices.Clone(s.holders), i, op.Hold), true
+	s.holders = slices.Insert(slices.Clone(s.holders), i, op.Hold)
+	legal = true
 	if m.Tokens && op.Token != 0 {
 		s.tokens, legal = s.tokens.after(op.Hold)
 	}
 	return s, legal && m.permitsTaken(s.holders) <= m.Permits
 }
 
+// permitsTaken returns how many permits the holders need together.
 func (m Lock) permitsTaken(holders []*Hold) int {
-	var writers []int // their clients
-	readers := 0
+	var writers []int // the client of each permit that a writer takes
+	readers := 0      // 1 if the readers need a permit
+	// hasPermit reports whether h can use a permit that a writer of the same client has taken.
 	hasPermit := func(h *Hold) bool { return m.ThreadsShare && slices.Contains(writers, h.Client) }
 	for _, h := range holders {
 		if !h.Shared && !hasPermit(h) {
@@ -50,6 +62,8 @@ func (m Lock) permitsTaken(holders []*Hold) int {
 	return len(writers) + readers
 }
 
+// encode implements Model. Each hold becomes two operations, its acquire and its end. At the same
+// instant, ends come before acquires, so that holds which only touch do not overlap.
 func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 	var ops []porcupine.Operation
 	for _, h := range holds {
@@ -61,7 +75,8 @@ func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 			next, legal := m.step(state.(lockState), input.(step))
 			return legal, next
 		},
-		// The operations so far determine the holders, and porcupine compares those itself.
+		// Porcupine compares two states only if the same set of operations has led to both. That
+		// set determines the holders, so only the tokens can differ.
 		Equal:         func(a, b any) bool { return a.(lockState).tokens == b.(lockState).tokens },
 		DescribeState: func(state any) string { return describeHolders(state.(lockState).holders) },
 	}, ops

@@ -1,28 +1,37 @@
 package model
 
-// tokenState has the greatest fencing tokens that a lock has issued.
+// tokenState is what both models remember about the fencing tokens that a lock has issued. The zero
+// value means that the lock has issued no token.
 type tokenState struct {
-	greatest, ofWriter uint64
-	writer             int // the client that has ofWriter
+	greatest uint64 // the greatest token of any hold
+	ofWriter uint64 // the token of the latest writer (exclusive hold)
+	writer   int    // the client of the latest writer
 }
 
-// after returns the state after h is acquired, and whether its token allows that. A writer's token
-// must exceed all earlier ones, and a reader's those of earlier writers. An unknown token is taken
-// to be the smallest that is legal.
+// after returns the state after h is acquired, and whether the token of h is allowed.
+//
+// A writer's token must be greater than all earlier tokens. A reader's token need only be greater
+// than the tokens of earlier writers, because readers do not exclude each other.
 func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
+	// floor is the token that h must exceed.
 	floor := t.greatest
 	if h.Shared {
 		floor = t.ofWriter
 	}
 	token := h.Token
 	if token == 0 {
+		// The token is unknown. Assume the smallest legal token, because it leaves the most room
+		// for later holds.
 		token = floor + 1
 	}
+	// A client that acquires its own lease again may keep its token, which then equals the floor.
+	// That cannot have happened if the floor is the token of another client's exclusive hold.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
 	kept := h.Reacquired && token == floor && !ofOtherWriter
 	t.greatest = max(t.greatest, token)
 	if !h.Shared {
-		t.ofWriter, t.writer = token, h.Client
+		t.ofWriter = token
+		t.writer = h.Client
 	}
 	return t, token > floor || kept
 }
