@@ -11,33 +11,62 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// A builder is the state of the one pass that validates a history and builds its index.
+// A builder reads the events of a history in order. It checks that each event is possible after the
+// earlier events, and adds the event to the index. In its methods, e is the current event, i is the
+// position of e in the history, and g is the grant that e refers to, or nil.
 type builder struct {
 	*Index
-	params    *history.Params
+	params *history.Params
+	// processes has the processes seen so far, by history.Event.Process.
 	processes map[int]*process
-	// By client: the calls in progress, and the grants that it has not released or been told that it lost.
-	open   map[int][]*Call
+	// open has, for each client, the calls that are in progress.
+	open map[int][]*Call
+	// active has, for each client, the grants that have not ended by a release, a loss signal or a
+	// crash. A grant that has only expired is still active, because its loss signal is still due.
 	active map[int][]*Grant
 }
 
+// A process is a sequence of operations of one client. As in Jepsen, a client continues as a new
+// process after a crash, or after an acquire or a release with an unknown outcome.
 type process struct {
-	client  int
-	crashes int  // of its client, before its first event
-	ended   bool // an acquire or a release ended with info
+	client int
+	// crashes is how often the client had crashed before the first event of the process. Any
+	// further crash ends the process.
+	crashes int
+	// ended means that an acquire or a release had an unknown outcome, so that the process must not
+	// acquire again.
+	ended bool
 }
 
-// New indexes h. If h is malformed, it returns an error, and the index of the events before that.
+// New validates h and returns its index. If h is malformed, New returns an error together with a
+// partial index, which has the events before the offending event and none of the derived bounds.
 func New(p *history.Params, h history.Events) (*Index, error) {
-	x := &Index{Events: h, ByGrant: map[int64]*Grant{}, ByName: map[string]*Lock{}, crashes: map[int][]int{}, closes: map[int][]int{}}
-	b := builder{Index: x, params: p, processes: map[int]*process{}, open: map[int][]*Call{}, active: map[int][]*Grant{}}
+	x := &Index{
+		Events:  h,
+		ByGrant: map[int64]*Grant{},
+		ByName:  map[string]*Lock{},
+		crashes: map[int][]int{},
+		closes:  map[int][]int{},
+	}
+	b := builder{
+		Index:     x,
+		params:    p,
+		processes: map[int]*process{},
+		open:      map[int][]*Call{},
+		active:    map[int][]*Grant{},
+	}
 	for i := range h {
 		e := &h[i]
 		if err := b.add(i, e); err != nil {
-			return x, fmt.Errorf("event %d (line %d of its file: %s c%d %v %v): %w", i, i+2, humanize.Exact(e.At), e.Client, e.Op, e.Phase, err)
+			// Event 0 is on line 2 of a history file, because line 1 is the header.
+			return x, fmt.Errorf("event %d (line %d of its file: %s c%d %v %v): %w",
+				i, i+2, humanize.Exact(e.At), e.Client, e.Op, e.Phase, err)
 		}
-		x.End, x.HasRequestCounts = e.Time(), x.HasRequestCounts || e.Requests > 0
+		x.End = e.Time()
+		x.HasRequestCounts = x.HasRequestCounts || e.Requests > 0
 	}
+
+	// Now that the end of the recording is known, account for the calls that never ended.
 	x.End = max(x.End, p.End)
 	for _, k := range x.Calls {
 		k.Finished = min(k.To, x.End)
@@ -45,6 +74,9 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 			b.addAttempt(k)
 		}
 	}
+
+	// Derive what depends on the whole history. Only the history of a probe has a Profile, and only
+	// there does a recorded fault excuse anything.
 	x.collectPauses(p)
 	if p.Profile != nil {
 		x.addServerFaults()
@@ -53,6 +85,8 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 	return x, nil
 }
 
+// add validates the event e and adds it to the index. While the index is being built, b.End is the
+// time of the previous event.
 func (b *builder) add(i int, e *history.Event) error {
 	if err := e.Validate(); err != nil {
 		return err
@@ -70,6 +104,7 @@ func (b *builder) add(i int, e *history.Event) error {
 		b.addOfProbe(i, e)
 		return nil
 	}
+	// All remaining events belong to a process, and may refer to a grant.
 	g := b.ByGrant[e.Grant]
 	if err := cmp.Or(b.checkProcess(e), checkGrant(e, g)); err != nil {
 		return err
@@ -83,6 +118,8 @@ func (b *builder) add(i int, e *history.Event) error {
 	case history.OpCrash:
 		b.crash(i, e)
 	case history.OpGiveUp:
+		// The give-up applies to the calls of its process on the lock. The calls that only probes
+		// make belong to no process, so it applies to all of those on the lock.
 		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
 	default:
 		return b.update(i, e, g)
@@ -90,13 +127,15 @@ func (b *builder) add(i int, e *history.Event) error {
 	return nil
 }
 
-// addOfProbe adds the calls that only probes make. They belong to no process.
+// addOfProbe adds an event that matters only in a probe (see history.Op.OfProbe). Only the calls
+// among these events are indexed, such as a manual renewal or a reentry. They belong to no process,
+// so a result is matched with its invoke by client, operation and lock.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
-	case b.params.Profile == nil:
+	case b.params.Profile == nil: // the history is not that of a probe
 	case e.Op == history.OpCancel:
 		b.cancel(i, e, func(k *Call) bool { return k.Grant == e.Grant })
-	case callNames[e.Op] == "":
+	case callNames[e.Op] == "": // not a call, but a fault, a request or the like
 	case e.Phase == history.Invoke:
 		b.begin(i, e)
 	default:
@@ -104,8 +143,12 @@ func (b *builder) addOfProbe(i int, e *history.Event) {
 	}
 }
 
+// checkProcess returns an error if the process of e belongs to another client or has crashed. A
+// read or a write of the protected resource may follow a crash, because it may have been in flight.
+// checkProcess also registers a process that is new.
 func (b *builder) checkProcess(e *history.Event) error {
-	p, crashes := b.processes[e.Process], len(b.crashes[e.Client])
+	p := b.processes[e.Process]
+	crashes := len(b.crashes[e.Client])
 	switch {
 	case p == nil:
 		b.processes[e.Process] = &process{client: e.Client, crashes: crashes}
@@ -117,12 +160,14 @@ func (b *builder) checkProcess(e *history.Event) error {
 	return nil
 }
 
-// checkGrant compares e with the grant that it names, which is nil if that is unknown.
+// checkGrant returns an error if e does not fit the grant that it names. An acquire must name a new
+// grant, and other events must name an existing grant of the same client and lock. g is the grant
+// with the ID e.Grant, or nil if there is no such grant yet.
 func checkGrant(e *history.Event, g *Grant) error {
 	switch {
 	case e.Op == history.OpAcquire && g != nil:
 		return fmt.Errorf("grant %d already exists", e.Grant)
-	case e.Grant == 0, e.Op == history.OpAcquire, e.Op == history.OpCrash:
+	case e.Grant == 0, e.Op == history.OpAcquire, e.Op == history.OpCrash: // nothing to compare
 	case g == nil:
 		return fmt.Errorf("grant %d is unknown", e.Grant)
 	case g.Client != e.Client:
@@ -133,7 +178,7 @@ func checkGrant(e *history.Event, g *Grant) error {
 	return nil
 }
 
-// lock returns the lock with a name, adding it if it is new.
+// lock returns the lock with the given name, and adds it to the index if it is new.
 func (b *builder) lock(name string) *Lock {
 	if b.ByName[name] == nil {
 		b.ByName[name] = &Lock{Name: name}
@@ -142,7 +187,8 @@ func (b *builder) lock(name string) *Lock {
 	return b.ByName[name]
 }
 
-// isOf reports whether e is an event of the open call k. A call is identified by its grant, or else by its process and lock.
+// isOf reports whether the event e belongs to the open call k. Besides its operation, a call is
+// identified by its grant if it has a grant, and otherwise by its process and lock.
 func isOf(e *history.Event, k *Call) bool {
 	if k.Grant != 0 {
 		return k.Op == e.Op && k.Grant == e.Grant
@@ -154,7 +200,10 @@ func acquiresOrReleases(op history.Op) bool {
 	return op == history.OpAcquire || op == history.OpRelease
 }
 
+// invoke handles an event that invokes a call.
 func (b *builder) invoke(i int, e *history.Event, g *Grant) error {
+	// The same call must not be open twice, and a process must not acquire and release one lock at
+	// the same time.
 	for _, k := range b.open[e.Client] {
 		opposite := k.Op != e.Op && acquiresOrReleases(k.Op) && acquiresOrReleases(e.Op)
 		conflicts := opposite && k.process == e.Process && k.Lock == e.Lock
@@ -176,39 +225,59 @@ func (b *builder) invoke(i int, e *history.Event, g *Grant) error {
 		l := b.lock(e.Lock)
 		l.Acquires = append(l.Acquires, k)
 	case history.OpInspect:
-		b.lock(e.Lock) // it may never be acquired
+		b.lock(e.Lock) // add the lock now, because no acquire may ever add it
 	case history.OpRelease:
+		// The hold ends at the invoke, because the client stops relying on the lock when it asks to
+		// release it.
 		g.Release = k
 		b.endHold(i, e, g)
 	}
 	return nil
 }
 
-// begin opens the call that e invokes.
+// begin adds the call that e invokes to the index and to the open calls, and returns the call.
 func (b *builder) begin(i int, e *history.Event) *Call {
 	k := &Call{
-		Span: Span{e.Time(), Never}, Op: e.Op, Mode: e.Mode, Try: e.Try, Client: e.Client, Lock: e.Lock, Grant: e.Grant,
-		Began: i, Ended: -1, Result: &noResult, Canceled: Never, GiveUpEvent: -1, process: e.Process,
+		Span:        Span{e.Time(), Never},
+		Op:          e.Op,
+		Mode:        e.Mode,
+		Try:         e.Try,
+		Client:      e.Client,
+		Lock:        e.Lock,
+		Grant:       e.Grant,
+		Began:       i,
+		Ended:       -1,
+		Result:      &noResult,
+		Canceled:    Never,
+		GiveUpEvent: -1,
+		process:     e.Process,
 	}
+	// A call that begins while its client is being closed is canceled from the start.
 	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
 		k.Canceled = k.From
 	}
+	// An acquire must not wait at all if its own process has closed the client before.
 	closes := b.closes[e.Client]
 	if e.Op == history.OpAcquire && len(closes) > 0 && b.Events[closes[len(closes)-1]].Process == e.Process {
-		k.GiveUpEvent = i // its process has closed the client
+		k.GiveUpEvent = i
 	}
 	if g := b.ByGrant[e.Grant]; g != nil {
 		g.Calls = append(g.Calls, k)
 	}
-	b.Calls, b.open[e.Client] = append(b.Calls, k), append(b.open[e.Client], k)
+	b.Calls = append(b.Calls, k)
+	b.open[e.Client] = append(b.open[e.Client], k)
 	return k
 }
 
-// end ends the matching open calls of a client with e, a result or a crash. It returns the last of them, or nil.
+// end ends the open calls of e's client for which matches returns true. e is either the result of
+// those calls or a crash, which leaves them without a result. end returns the last call that it
+// ended, or nil if no call matched.
 func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
 	for _, k := range b.open[e.Client] {
 		if matches(k) {
-			k.To, k.Ended, last = e.Time(), i, k
+			k.To = e.Time()
+			k.Ended = i
+			last = k
 			if e.Op == k.Op {
 				k.Result = e
 			}
@@ -219,6 +288,9 @@ func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *
 	return last
 }
 
+// addAttempt adds k to the Attempts of its lock if k belongs there: if k is an acquire that gave no
+// grant, or if the result of k names a holder. An acquire that the history marks as never applied
+// is left out, because it cannot have changed the lock.
 func (b *builder) addAttempt(k *Call) {
 	ungranted := k.Op == history.OpAcquire && !k.Succeeded() && !k.Result.NotApplied
 	if ungranted || k.Result.Holder != nil {
@@ -227,20 +299,24 @@ func (b *builder) addAttempt(k *Call) {
 	}
 }
 
-// cancel records that e asks the matching open calls of its client to return.
+// cancel records that e asks some open calls of its client to return: the calls for which matches
+// returns true. e is a give-up, a cancellation or the invoke of a close.
 func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 	for _, k := range b.open[e.Client] {
 		if !matches(k) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
+		// The first give-up of an acquire stays its GiveUpEvent, but a close is replaced by a later
+		// event.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}
 	}
 }
 
-// complete handles the result of a call.
+// complete handles an event that is the result of a call. It ends the call, and records what the
+// result means for the process or the grant.
 func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	k := b.end(i, e, func(k *Call) bool { return isOf(e, k) })
 	switch {
@@ -253,24 +329,42 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	case e.NotAfter != 0 && k.NotAfter() < k.From:
 		return errors.New("not_after is before its invoke")
 	}
+	// sent is the earliest time at which the call may have taken effect.
 	sent := max(k.From, time.Duration(e.NotBefore))
 	switch {
 	case e.Phase == history.Info && acquiresOrReleases(e.Op):
 		b.processes[e.Process].ended = true
 	case e.Op == history.OpAcquire && e.Phase == history.OK:
 		g = &Grant{
-			ID: e.Grant, Token: e.Token, Client: e.Client, Lock: b.lock(e.Lock), Mode: e.Mode, AutoRenew: e.AutoRenew,
-			Acquire: k, Release: &noCall, Renewal: &noCall, Refusal: &noCall, Sent: sent, Extended: sent,
-			Ending: Ending{Expire: Never, Lost: Never, Crash: Never, Closed: Never}, Bounds: Bounds{Retaken: Never},
+			ID:        e.Grant,
+			Token:     e.Token,
+			Client:    e.Client,
+			Lock:      b.lock(e.Lock),
+			Mode:      e.Mode,
+			AutoRenew: e.AutoRenew,
+			Acquire:   k,
+			Release:   &noCall,
+			Renewal:   &noCall,
+			Refusal:   &noCall,
+			Sent:      sent,
+			Extended:  sent,
+			Ending:    Ending{Expire: Never, Lost: Never, Crash: Never, Closed: Never},
+			Bounds:    Bounds{Retaken: Never},
 		}
-		b.ByGrant[g.ID], b.Grants, g.Lock.Grants = g, append(b.Grants, g), append(g.Lock.Grants, g)
+		b.ByGrant[g.ID] = g
+		b.Grants = append(b.Grants, g)
+		g.Lock.Grants = append(g.Lock.Grants, g)
 		b.beginHold(i, e, g).Token = g.Token
 	case e.Op == history.OpRenew && e.Phase == history.OK:
-		g.Renewal, g.Extended = k, max(g.Extended, sent)
+		g.Renewal = k
+		g.Extended = max(g.Extended, sent)
 	case e.Op == history.OpRenew && e.Phase == history.Fail:
 		g.addLoss(i)
-		// If the lease may have expired locally, the failure need not come from the store. A
-		// failure invoked no later than the grant proves less, so a later one replaces it.
+		// The failure proves that the store has dropped the lease only if the lease cannot have
+		// expired by the holder's clock, because a library may refuse to renew an expired lease
+		// without asking the store. The first such failure is kept. The exception is a renewal that
+		// was invoked at the very instant of the grant: it may have preceded the grant, so a later
+		// failure replaces it.
 		first := g.Refusal == &noCall || g.Refusal.From <= g.Acquire.To
 		if first && g.Expire == Never && k.To < g.Extended+OrForever(b.params.Promises.ShortestHold) {
 			g.Refusal = k
@@ -279,63 +373,93 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 	return nil
 }
 
-// update handles an event about g that is not part of a call.
+// update handles an event that is about the grant g and is not part of a call: an expiry, a loss
+// signal, a lease that becomes valid again, or an answer about the validity of the lease. Accesses
+// to the protected resource and to the lock's data need no indexing, and are ignored.
 func (b *builder) update(i int, e *history.Event, g *Grant) error {
 	switch h := g.LastHold(); e.Op {
 	case history.OpExpire:
 		g.Expire = min(g.Expire, e.Time())
-		if g.Refusal.To == e.Time() { // it may have failed because of this expiry, and so proves nothing
+		// A renewal that failed at this very instant may have failed because of this expiry, so it
+		// proves nothing about the store.
+		if g.Refusal.To == e.Time() {
 			g.Refusal = &noCall
 		}
 		b.endHold(i, e, g)
 	case history.OpLost:
 		g.addLoss(i)
 		if g.Lost == Never {
-			g.Lost, g.LostEvent = e.Earliest(), i
+			g.Lost = e.Earliest()
+			g.LostEvent = i
 		}
 		b.endHold(i, e, g)
+		// The signal may have come before it was recorded. The hold is certain only until the
+		// earliest time of the signal.
 		h.To = min(h.To, max(h.From, e.Earliest()))
 	case history.OpResume:
 		if h.Ended < 0 || g.GivenUp() != Never {
 			return fmt.Errorf("grant %d did not end by an expiry or a loss", g.ID)
 		}
-		g.Expire, g.Lost, h.Confirmed = Never, Never, 0
-		b.beginHold(i, e, g) // it may be a new lease, whose token is unknown
+		g.Expire = Never
+		g.Lost = Never
+		// The last answer "valid" may have come after the old hold had ended, so it says nothing
+		// about that hold.
+		h.Confirmed = 0
+		// The new hold gets no token, because the library may have taken a new lease.
+		b.beginHold(i, e, g)
 	case history.OpAsk:
-		if e.TTL > 0 {
-			h.Confirmed, h.Confirmation = e.Earliest(), i
+		if e.TTL > 0 { // the answer is that the lease is valid
+			h.Confirmed = e.Earliest()
+			h.Confirmation = i
 		}
 	}
 	return nil
 }
 
+// addLoss adds a loss signal or a failed renewal to g.Losses, unless the grant has already ended
+// for its holder.
 func (g *Grant) addLoss(event int) {
 	if min(g.Lost, g.Expire, g.GivenUp()) == Never {
 		g.Losses = append(g.Losses, Loss{event, g.Extended})
 	}
 }
 
+// beginHold adds a hold of g that begins with the event e, and returns the hold.
 func (b *builder) beginHold(i int, e *history.Event, g *Grant) *Hold {
 	h := &Hold{
-		Span: Span{e.Time(), Never}, Acquire: g.Acquire.Span, Client: g.Client, Lock: e.Lock, Mode: g.Mode, Grant: g,
-		Began: i, Ended: -1, Known: Never, position: len(g.Lock.Holds),
+		Span:     Span{e.Time(), Never},
+		Acquire:  g.Acquire.Span,
+		Client:   g.Client,
+		Lock:     e.Lock,
+		Mode:     g.Mode,
+		Grant:    g,
+		Began:    i,
+		Ended:    -1,
+		Known:    Never,
+		position: len(g.Lock.Holds),
 	}
-	g.Holds, g.Lock.Holds = append(g.Holds, h), append(g.Lock.Holds, h)
+	g.Holds = append(g.Holds, h)
+	g.Lock.Holds = append(g.Lock.Holds, h)
 	b.active[g.Client] = append(b.active[g.Client], g)
 	return h
 }
 
-// endHold ends the hold of g with e, unless it has ended before. After an expiry, its loss signal is still due.
+// endHold ends the current hold of g with the event e, unless the hold has already ended. It also
+// removes g from the active grants, unless e is an expiry: after an expiry the loss signal is still
+// due, so a later crash or close must still be recorded in g.
 func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 	if h := g.LastHold(); h.Ended < 0 {
-		h.To, h.Known, h.Ended, h.EndOp = e.Time(), e.Time(), i, e.Op
+		h.To = e.Time()
+		h.Known = e.Time()
+		h.Ended = i
+		h.EndOp = e.Op
 	}
 	if e.Op != history.OpExpire {
 		b.active[g.Client] = slices.DeleteFunc(b.active[g.Client], func(o *Grant) bool { return o == g })
 	}
 }
 
-// crash ends every hold, call and process of a client.
+// crash handles the crash of a client, which ends all of the client's calls, holds and processes.
 func (b *builder) crash(i int, e *history.Event) {
 	b.crashes[e.Client] = append(b.crashes[e.Client], i)
 	b.end(i, e, func(*Call) bool { return true })
@@ -345,7 +469,8 @@ func (b *builder) crash(i int, e *history.Event) {
 	}
 }
 
-// close cancels every call of a client. The loss of its expired leases need no longer be reported.
+// close handles the invoke of a close, which cancels all open calls of the client. It also sets
+// Closed in the client's expired grants, because a closed client need not signal their loss.
 func (b *builder) close(i int, e *history.Event) {
 	b.closes[e.Client] = append(b.closes[e.Client], i)
 	b.cancel(i, e, func(*Call) bool { return true })

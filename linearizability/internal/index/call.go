@@ -7,49 +7,64 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// A Call is one operation, from its invoke until it returns or its client crashes. To is Never if neither happens.
+// A Call is one operation of a client, such as an acquire or a release.
 type Call struct {
+	// Span lasts from the invoke until the call returns or its client crashes. To is Never if
+	// neither happens.
 	Span
+	// Op, Mode, Try, Client and Lock are copied from the event that invoked the call.
 	Op     history.Op
 	Mode   history.Mode
 	Try    bool
 	Client int
 	Lock   string
-	// Grant is the number of the grant that it is a call on, or 0.
+	// Grant is the ID of the grant that the call acts on, as a renewal or a release does. It is 0
+	// for other calls, including acquires.
 	Grant int64
-	// Began and Ended are the events at From and To.
+	// Began and Ended are the events at From and To. Ended is -1 if the call never ended.
 	Began, Ended int
 	// Finished is To, or the end of the history if that is earlier.
 	Finished time.Duration
-	// Result is its return, or an empty event if it has none.
+	// Result is the event with which the call returned. It is never nil: if the call did not
+	// return, Result points to an empty event.
 	Result *history.Event
-	// Canceled is when its caller first canceled it or closed the client, or Never.
+	// Canceled is when the caller first canceled the call or closed the client, or Never.
 	Canceled time.Duration
-	// GiveUpEvent is the event from which an acquire has to return: its give-up, or else the last
-	// close of its client.
+	// GiveUpEvent is the event that tells an acquire to stop waiting, or -1. It is the caller's
+	// give-up if there is one, and otherwise the last close of the client during the call. If the
+	// caller had closed the client before the call, it is the invoke itself.
 	GiveUpEvent int
-	// Revived means that this is no call of the history. It stands for the late requests of a disturbed
-	// acquire, which may take effect whatever that acquire returned. See history.Cleanup.
+	// Revived marks a stand-in that is not a call of the history. With some locks, a request that a
+	// fault has delayed can recreate a holder's key after the acquire has returned, whatever its
+	// result (see history.Cleanup). The stand-in is a copy of that acquire with an unknown outcome,
+	// and appears only in Lock.Attempts.
 	Revived bool
 
+	// process is the process that made the call. See history.Event.Process.
 	process int
-	settled time.Duration // the last time at which it may take effect
+	// settled is the last time at which the call may take effect. It is set for releases and for
+	// the attempts that are in doubt (see Index.settle), and is -1 if the call cannot have had an
+	// effect.
+	settled time.Duration
 }
 
-// noResult and noCall stand for what did not happen, and are never modified.
+// These placeholders stand for what did not happen, so that the rules need no checks for nil. They
+// are recognized by their addresses, and must never be modified.
 var (
+	// noResult is the Result of a call that did not return.
 	noResult history.Event
-	noCall   = Call{Span: Span{Never, Never}, Began: -1, Ended: -1, Result: &noResult, settled: -1}
+	// noCall is a call that was never made, such as the Release of a grant that was not released.
+	noCall = Call{Span: Span{Never, Never}, Began: -1, Ended: -1, Result: &noResult, settled: -1}
 )
 
-// callNames names the calls that a script makes.
+// callNames has the names that messages use for the calls that the script of a probe can make.
 var callNames = map[history.Op]string{
 	history.OpAcquire: "acquire", history.OpRelease: "release", history.OpClose: "close", history.OpExtend: "renewal",
 	history.OpReenter: "reentrant acquire", history.OpLeave: "inner release", history.OpDowngrade: "downgrade",
 	history.OpRepeat: "repeated release",
 }
 
-// Name returns the name of k in a sentence.
+// Name returns the name of k for a message, or "" if k is not a call that a script can make.
 func (k *Call) Name() string { return callNames[k.Op] }
 
 // Waits reports whether k is a blocking acquire.
@@ -61,10 +76,12 @@ func (k *Call) Returned() bool { return k.Result != &noResult }
 // Succeeded reports whether k returned without an error.
 func (k *Call) Succeeded() bool { return k.Result.Phase == history.OK }
 
-// Refused reports whether k was told that another client holds the lock.
+// Refused reports whether k is an acquire that found the lock held by another client, or that
+// reached its wait limit.
 func (k *Call) Refused() bool { return k.Result.Held || k.Result.TimedOut }
 
-// Failed reports whether k returned an error, other than a refusal or that the lock has no such call.
+// Failed reports whether k returned an error. Two answers do not count as errors: a refusal (see
+// Refused), and the answer that the library does not support an optional call.
 func (k *Call) Failed() bool {
 	optional := k.Op == history.OpExtend || k.Op == history.OpReenter
 	unsupported := optional && k.Result.Phase == history.Info
@@ -72,7 +89,8 @@ func (k *Call) Failed() bool {
 	return k.Returned() && !answered
 }
 
-// Phase returns the phase of the last event of k, or PhaseInvalid if it was never made.
+// Phase returns the phase of the result of k: OK, Fail or Info. It returns Invoke if k did not
+// return, and PhaseInvalid if k was never made.
 func (k *Call) Phase() history.Phase {
 	if k != &noCall && !k.Returned() {
 		return history.Invoke
@@ -83,7 +101,8 @@ func (k *Call) Phase() history.Phase {
 // InDoubt reports whether k was made and its outcome is unknown.
 func (k *Call) InDoubt() bool { return k.Phase() == history.Invoke || k.Phase() == history.Info }
 
-// ReturnedAt returns the time of its result, or Never.
+// ReturnedAt returns when k returned, or Never. It differs from k.To if the client crashed during
+// k.
 func (k *Call) ReturnedAt() time.Duration {
 	if !k.Returned() {
 		return Never
@@ -91,11 +110,14 @@ func (k *Call) ReturnedAt() time.Duration {
 	return k.To
 }
 
-// NotAfter returns the time by which a call in doubt is known to have taken effect, if it did, or 0.
+// NotAfter returns the latest time at which a call in doubt can have taken effect, as recorded in
+// its result. It returns 0 if the history records no such bound.
 func (k *Call) NotAfter() time.Duration { return time.Duration(k.Result.NotAfter) }
 
-// AppliedBy is like NotAfter, but defaults to the time at which the call has settled.
+// AppliedBy is like NotAfter, but if the history records no bound, it returns the time after which
+// the checker assumes that k has no further effect.
 func (k *Call) AppliedBy() time.Duration { return cmp.Or(k.NotAfter(), k.settled) }
 
-// Holder returns the client that k reported as the holder, or -1.
+// Holder returns the client that the result of k named as the lock's holder, or -1 if it named
+// none.
 func (k *Call) Holder() int { return *cmp.Or(k.Result.Holder, new(-1)) }

@@ -1,5 +1,13 @@
 package index
 
+// A history records what the clients saw, and not what the store did. This file derives what the
+// store may have done unseen, always in the lock's favor: how early each grant may have ended (see
+// Bounds), and how late each call in doubt, whose outcome is unknown, may have taken effect. It
+// also computes deadlines that allow for pauses.
+//
+// Two terms recur. Tampering is a change of the lock's record by something other than a client. A
+// retake is an acquire that gives a client a lease which the client already has (see findRetakes).
+
 import (
 	"cmp"
 	"slices"
@@ -10,11 +18,12 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// deriveExpiries computes the earliest time at which each grant may have ended without being
-// released: after the shortest promised lease, on an external modification of the record, or
-// through another call of the same client.
+// deriveExpiries computes the Bounds of every grant. A grant may end without being released in
+// three ways: its lease expires after the shortest promised time, its record is tampered with, or
+// another call of the same client ends it.
 func (x *Index) deriveExpiries(p *history.Params) {
 	lease := OrForever(p.Promises.ShortestLease)
+	// The disturbances are the intervals in which a client may have been unable to use the store.
 	disturbances := slices.Concat(x.Pauses, p.Disturbed)
 	slices.SortFunc(disturbances, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 	for _, l := range x.Locks {
@@ -23,6 +32,8 @@ func (x *Index) deriveExpiries(p *history.Params) {
 		x.settle(l, p, disturbances)
 		for _, g := range l.Grants {
 			g.Expiry = min(Never, g.Extended+lease)
+			// Tampering may reset the tokens, so only the tokens from before any tampering give an
+			// order.
 			if p.Promises.Tokens && l.InEpoch(g, 0) {
 				g.Rank = g.Token
 			}
@@ -37,7 +48,9 @@ func (x *Index) deriveExpiries(p *history.Params) {
 	}
 }
 
-// addRevivals adds an attempt with an unknown outcome for each acquire that a late request may revive.
+// addRevivals accounts for locks in which a delayed request can recreate a holder's key after the
+// acquire has returned (see history.Cleanup). For each acquire that a fault may have disturbed, it
+// adds a stand-in with an unknown outcome to l.Attempts. See Call.Revived.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
 		if !p.Promises.Revives(k.Mode) || !k.Returned() {
@@ -46,6 +59,8 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 		disturbed := slices.ContainsFunc(disturbances, func(d history.Interval) bool {
 			return (d.Client == history.AllClients || d.Client == k.Client) && d.From <= k.To && d.To >= k.From
 		})
+		// If the history lists no disturbed intervals, every client counts as disturbed until
+		// HealAt.
 		if disturbed || len(p.Disturbed) == 0 && k.From < p.HealAt {
 			late := *k
 			late.Revived = true
@@ -55,11 +70,16 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 	}
 }
 
-// settle bounds how long a lock's indeterminate acquires and releases may affect other calls: one
-// TTL of undisturbed time after the caller stopped waiting. If Params.Disturbed is empty, the
-// client counts as disturbed until its next grant or HealAt, whichever is first. Without a TTL,
-// the bound is its next grant.
+// settle sets Call.settled, the last time at which a call may take effect, for the releases of l
+// and for its attempts in doubt. Without such a bound, one lost reply would excuse everything that
+// follows.
+//
+// A call in doubt settles when its client has run undisturbed for one TTL after the caller stopped
+// waiting. If Params.Disturbed is empty, the client counts as disturbed until its next grant or
+// until HealAt, whichever comes first. If the lock has no TTL, the call settles with the client's
+// next grant.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
+	// settled returns when a call in doubt settles whose caller stopped waiting at from.
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
@@ -76,9 +96,9 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 	}
 	for _, g := range l.Grants {
 		switch k := g.Release; {
-		case k == &noCall:
+		case k == &noCall: // the grant was never released
 		case k.Result.NotApplied:
-			k.settled = noCall.settled
+			k.settled = noCall.settled // the release had no effect, as if it had never been made
 		case k.InDoubt():
 			k.settled = cmp.Or(k.NotAfter(), settled(k.Client, x.abandonedAt(l, k)))
 		default:
@@ -87,9 +107,9 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 	}
 }
 
-// abandonedAt returns when the caller stopped waiting for a call. For one that is still open at
-// the end of the history, that is its give-up, or else its client's next grant. Otherwise one
-// stuck call would excuse all later grants of that client.
+// abandonedAt returns when the caller stopped waiting for k. If k is still open at the end of the
+// history, that is when the caller gave up. If the caller never gave up, the client's next grant
+// counts instead, because otherwise one stuck call would excuse all later grants of that client.
 func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 	switch {
 	case k.Ended >= 0:
@@ -100,8 +120,9 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 	return x.reconnectedAt(l, k.Client, k.From, x.End)
 }
 
-// reconnectedAt returns when a client was first granted an acquire that it sent at or after from.
-// The result is at most limit, unless that is before from.
+// reconnectedAt returns when a client is known to have reached the store again after from: the time
+// of its first grant of l whose acquire was sent at or after from. If there is no such grant before
+// limit, reconnectedAt returns the later of from and limit.
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -114,8 +135,9 @@ func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) ti
 	return max(from, limit)
 }
 
-// lastResponse returns the time of the last response about a released grant; nothing later can
-// excuse it. For other grants it returns Never.
+// lastResponse returns the time of the last response about g, if g was released successfully.
+// Nothing that happens after that time can have ended g. For any other grant it returns Never,
+// because the lease may still be in the store.
 func (x *Index) lastResponse(g *Grant) time.Duration {
 	if !g.Release.Succeeded() {
 		return Never
@@ -123,7 +145,8 @@ func (x *Index) lastResponse(g *Grant) time.Duration {
 	return max(g.Release.ReturnedAt(), x.confirmedAt(g))
 }
 
-// confirmedAt returns the response time of the request sent at g.Extended.
+// confirmedAt returns when the holder last learned that the store had extended the lease of g: the
+// return of the last successful renewal, or of the acquire if no renewal succeeded.
 func (x *Index) confirmedAt(g *Grant) time.Duration {
 	return x.Events[max(g.Acquire.Ended, g.Renewal.Ended)].Time()
 }
@@ -131,29 +154,37 @@ func (x *Index) confirmedAt(g *Grant) time.Duration {
 // mayEnd records that something other than its release may have ended g at or after from.
 func (g *Grant) mayEnd(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
-	g.Expiry, g.MayEndEarly = min(g.Expiry, from), true
+	g.Expiry = min(g.Expiry, from)
+	g.MayEndEarly = true
 }
 
-// mayBeRetaken records that g's client may have reacquired the same lease at or after from.
+// mayBeRetaken records that the client of g may have retaken the lease at or after from.
 func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
 	g.Retaken = min(g.Retaken, from)
 }
 
-// setDoubt records why g is in doubt, if the doubt begins while g would otherwise exclude others.
+// setDoubt records why as the reason that g may have ended at from. It does nothing if g may have
+// expired, been retaken or been released by then anyway, because the new reason then excuses
+// nothing.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
 }
 
-// findRetakes finds the grants that may be a lease that their client already held. From then on
-// both grants are one lease, so releasing the older one may also end the newer one.
+// findRetakes finds the grants of l that may be retakes, and sets the Bounds that follow from them.
+// Some locks identify a holder only by its client, so a client that acquires again is given the
+// lease that it already has. From then on both grants are one lease, and releasing the older grant
+// may also end the newer grant:
 //
 //	grant 1  |======= paused ... - - - - release|
 //	grant 2                |=====================?
+//
+// An acquire in doubt may be a retake too, although it returned no grant.
 func (x *Index) findRetakes(l *Lock, p *history.Promises) {
-	grants, unknown := map[int][]*Grant{}, map[int][]*Call{}
+	grants := map[int][]*Grant{} // by client
+	unknown := map[int][]*Call{} // by client, the attempts in doubt
 	for _, g := range l.Grants {
 		grants[g.Client] = append(grants[g.Client], g)
 	}
@@ -164,46 +195,59 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		var older []*Grant // may be the same lease as g, and have a release that may affect it
+		// older has the earlier grants that may be the same lease as g, and whose release may still
+		// take effect after g or a later grant was requested.
+		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
+
+			// Decide whether the client's next grant may be a retake of g. It cannot be if g was
+			// certainly gone from the store before the next grant was requested.
 			next := successor(own[k+1:], firstSent[k+1:])
 			gone := g.Release.Succeeded() && p.Release >= history.ReleaseProvesGone
 			over := next == nil || gone && x.releasedBefore(g, next)
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
-				// orderGrants may only have guessed that the writer came first.
+				// If the next grant is shared and the acquires overlapped, orderGrants may only
+				// have guessed that g came first. In that case g may be the retake instead.
 				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
-			// A successful renewal clears earlier doubts, unless it may have renewed a lease that
-			// the client reacquired.
+
+			// A successful renewal shows that the lease was intact, so only the calls that may take
+			// effect after the renewal matter. But if the lease may have been retaken by then, the
+			// renewal may have extended the retaken lease, and all calls since the acquire matter.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
 			if g.Retaken <= x.confirmedAt(g) {
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
-			// A retake after the last response about g may end it, but casts no doubt on the responses.
+
+			// If the lease can have been retaken only after the last response about g, all those
+			// responses are about g itself, and the retake is just another way for g to end.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
 				g.Expiry = min(g.Expiry, g.Retaken)
 			}
 			older = append(older, g)
 			if over {
-				older = older[:0] // that lease ended, with all its grants
+				older = older[:0] // the lease has ended, so its grants cannot affect later grants
 			}
 		}
 		limitKept(own)
 	}
 }
 
-// limitKept limits for how long each of a client's ordered grants is kept by what it does with the later ones.
+// limitKept lowers Kept and KeptMode to allow for the client's later grants, which may be the same
+// lease. The release of a later grant may free the lock, and a later shared acquire may turn the
+// lease into a shared lease. own has the grants of one client, as ordered by orderGrants.
 func limitKept(own []*Grant) {
-	released, shared := Never, Never
+	released := Never // the earliest release of g or of a later grant
+	shared := Never   // the earliest time at which a later shared grant was requested
 	for _, g := range slices.Backward(own) {
 		released = min(released, g.Release.From)
 		g.Kept = min(g.Kept, released)
@@ -214,14 +258,20 @@ func limitKept(own []*Grant) {
 	}
 }
 
-// orderGrants puts the grants of one client, which are in order of return, in the order in which
-// they were made. If acquires overlapped, their tokens tell. If not, a grant that was lost before it
-// could expire was replaced by the other. Otherwise either order is possible, and the one that
-// ends with a reader excludes less.
+// orderGrants sorts the grants of one client into the order in which the store made them. They are
+// given in the order in which they returned, which can differ only where acquires overlapped.
+//
+// For two overlapping acquires, the tokens decide if they are known and differ. Otherwise, if just
+// one of the grants was lost before it could expire, the other grant must have replaced it, so the
+// lost grant came first. Otherwise either order is possible, and an exclusive grant is put before a
+// shared grant. That favors the lock, because a lease that ends up shared excludes fewer clients.
 func orderGrants(own []*Grant, p *history.Promises) {
+	// lostEarly reports whether the store refused to renew or release g before g could have
+	// expired.
 	lostEarly := func(g *Grant) bool {
 		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
+	// precedes reports whether the store made a before b, although a returned later.
 	precedes := func(a, b *Grant) bool {
 		switch {
 		case a.Sent > b.Acquire.To:
@@ -233,6 +283,8 @@ func orderGrants(own []*Grant, p *history.Promises) {
 		}
 		return a.Mode == history.Exclusive && b.Mode == history.Shared
 	}
+	// This is an insertion sort, because precedes is not the total order that slices.SortFunc
+	// needs.
 	for i := range own {
 		for k := i; k > 0 && precedes(own[k], own[k-1]); k-- {
 			own[k], own[k-1] = own[k-1], own[k]
@@ -240,11 +292,15 @@ func orderGrants(own []*Grant, p *history.Promises) {
 	}
 }
 
-// tokensDiffer reports whether a and b are known to have different tokens.
+// tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor returns the earliest requested of the grants that may have been made first, or nil if
-// there are none. firstSent has the earliest Sent of each suffix of grants.
+// successor is given the grants of a client that follow some grant, as ordered by orderGrants. It
+// returns the grant that may have retaken the lease first, or nil if grants is empty. That is
+// grants[0], unless another grant was requested earlier and no token shows that it came after
+// grants[0].
+//
+// firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 	var first *Grant
 	for k, g := range grants {
@@ -260,8 +316,10 @@ func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 	return first
 }
 
-// releasedBefore reports whether the release of older returned before g was requested. The calls
-// of one process are ordered even if they have the same timestamp.
+// releasedBefore reports whether the release of older returned a definite result before g was
+// requested, so that the release cannot have ended g. If the two times are equal, the release
+// counts as earlier only if the same process invoked it first, because the calls of a process are
+// sequential.
 func (x *Index) releasedBefore(older, g *Grant) bool {
 	if !older.Release.Succeeded() && older.Release.Phase() != history.Fail {
 		return false
@@ -270,9 +328,12 @@ func (x *Index) releasedBefore(older, g *Grant) bool {
 	return older.Release.ReturnedAt() < g.Sent || older.Release.ReturnedAt() == g.Sent && sequential
 }
 
-// applyOwnCalls lets g end early because of calls by its client that may take effect at or after
-// since: the release of an older grant, or an indeterminate acquire, which may take the same
-// lease and release it in the background.
+// applyOwnCalls records that other calls of the same client may have ended g early. It considers
+// the calls that may take effect between since and the last response about g. There are two kinds:
+//
+//   - The release of a grant in older may end g, because both grants may be one lease.
+//   - An acquire in unknown, whose outcome is in doubt, may retake the lease. The library may then
+//     release the lease in the background, to clean up after the failed acquire.
 func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
 	last := x.lastResponse(g)
 	for _, o := range older {
@@ -284,12 +345,17 @@ func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unk
 		if t.settled >= since && t.From <= last {
 			g.mayBeRetaken(max(t.From, g.Sent), ExemptUnknownOutcome)
 			g.Kept = min(g.Kept, t.From)
-			g.Reacquired, g.MayEndEarly = g.Reacquired || t.From <= g.Acquire.To, true
+			// If t began before g was granted, t may have taken the lease first, so that g is the
+			// retake.
+			g.Reacquired = g.Reacquired || t.From <= g.Acquire.To
+			g.MayEndEarly = true
 		}
 	}
 }
 
-// Proof returns what a successful release of g proves.
+// Proof returns what a successful release of g proves. Normally that is what the lock promises. But
+// if something else may have ended g first, the release proves at most that g is gone, and not that
+// g had the lock until the release.
 func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 	if g.MayEndEarly {
 		return min(p.Release, history.ReleaseProvesGone)
@@ -297,7 +363,9 @@ func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 	return p.Release
 }
 
-// OrForever returns d in a form that can be added to a time: Forever becomes Never.
+// OrForever returns a promised duration in a form that can be added to a time. It turns
+// history.Forever into Never, so that the sum is later than every event, and leaves shorter
+// durations as they are.
 func OrForever(d time.Duration) time.Duration {
 	if d >= history.Forever {
 		return Never
@@ -305,8 +373,9 @@ func OrForever(d time.Duration) time.Duration {
 	return d
 }
 
-// addServerFaults treats the start and the end of a fault that breaks the server's contract as
-// external modifications of every record.
+// addServerFaults records the start and the end of each fault that breaks the server's guarantees,
+// such as a lost write, as tampering with every lock. Like tampering, such a fault can change a
+// record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
 		if e := &x.Events[i]; e.Op == history.OpFault && e.Fault.Impact() == fault.BreaksContract {
@@ -317,7 +386,8 @@ func (x *Index) addServerFaults() {
 	}
 }
 
-// NextTamper returns the first external modification of the record at or after the given time, or Never.
+// NextTamper returns the first time, at or after the given time, at which something other than a
+// client changed the lock's record. It returns Never if there is no such time.
 func (l *Lock) NextTamper(at time.Duration) time.Duration {
 	if k := l.Epoch(at); k < len(l.Tampered) {
 		return l.Tampered[k]
@@ -325,21 +395,25 @@ func (l *Lock) NextTamper(at time.Duration) time.Duration {
 	return Never
 }
 
-// Epoch returns the number of external modifications of the record before the given time. Tokens
-// and data are comparable only within one epoch.
+// Epoch returns the number of the epoch that a time is in. Tampering divides the history of a lock
+// into epochs, so the number is how often the record was tampered with before that time. Tokens and
+// the data stored with the lock can be compared only within one epoch, because tampering may reset
+// them.
 func (l *Lock) Epoch(at time.Duration) int {
 	k, _ := slices.BinarySearch(l.Tampered, at)
 	return k
 }
 
-// InEpoch reports whether g was definitely granted in the given epoch.
+// InEpoch reports whether g was certainly granted in the given epoch. A grant whose acquire was in
+// flight during tampering is in no epoch.
 func (l *Lock) InEpoch(g *Grant, epoch int) bool {
 	return l.Epoch(g.Sent) == epoch && l.Epoch(g.Acquire.To+1) == epoch
 }
 
-// findDamage computes the periods in which the lock's record may not have been written by its
-// clients. Each covers an external modification and the grants in flight at that time, and ends
-// with the first exclusive grant requested after them.
+// findDamage computes l.Damaged: for each tampering, the period in which the lock's record may
+// differ from what its clients wrote. The period covers the tampering and the successful acquires
+// that were in flight at that time. It ends with the first exclusive grant that was requested after
+// them, because that grant has written a fresh record.
 func (x *Index) findDamage(l *Lock) {
 	if len(l.Tampered) == 0 {
 		return
@@ -358,24 +432,27 @@ func (x *Index) findDamage(l *Lock) {
 	}
 }
 
-// DamagedDuring reports whether an external modification may have affected a lock in [from, to].
+// DamagedDuring reports whether tampering may have affected the named lock at some time in [from,
+// to].
 func (x *Index) DamagedDuring(lock string, from, to time.Duration) bool {
 	all := x.ByName[lock].Damaged
 	k := sort.Search(len(all), func(k int) bool { return all[k].To >= from })
 	return k < len(all) && all[k].From <= to
 }
 
-// ReleaseFailedInStore reports whether the release of g failed, and that must have come from the
-// store, because the lease had not yet expired locally.
+// ReleaseFailedInStore reports whether the release of g failed because the store no longer had the
+// lease. That is certain only if the release returned before the lease could expire by the holder's
+// clock, because a library may refuse to release an expired lease without asking the store.
 func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
 	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }
 
-// timerChain is the number of consecutive timers that a deadline may depend on. Each may fire
-// late.
+// timerChain is the number of consecutive timers that a deadline may depend on. Each of them may
+// fire late by Params.Lateness, so Index.TimerSlack is that many times the lateness.
 const timerChain = 4
 
-// collectPauses collects the intervals that extend every deadline.
+// collectPauses sets x.Pauses and x.TimerSlack, which extend every deadline. A stall of the host
+// counts as a pause of all clients.
 func (x *Index) collectPauses(p *history.Params) {
 	x.Pauses = slices.Clone(p.Paused)
 	for _, s := range p.Stalls {
@@ -385,18 +462,19 @@ func (x *Index) collectPauses(p *history.Params) {
 	x.TimerSlack = min(timerChain*p.Lateness, history.Forever)
 }
 
-// Deadline returns the time at which a client has run for d since from, plus the timer slack.
-// Client pauses and host stalls do not count.
+// Deadline returns the time by which a client must have done something for which it is allowed the
+// duration d, starting at from. The timer slack is added to d. Time in which the client was paused
+// or the host stalled does not count, and so moves the deadline:
 //
 //	from
-//	  |-----d-----|                         running
-//	  |--[ paused ]--[ host stalled ]---|   both in between
+//	  |-----d-----|                         the client runs throughout
+//	  |--[ paused ]--[ host stalled ]---|   the same running time, with interruptions
 func (x *Index) Deadline(client int, from, d time.Duration) time.Duration {
 	return AfterRunning(x.Pauses, client, from, min(d, history.Forever)+x.TimerSlack)
 }
 
-// AfterRunning returns the time at which the client has run for d since from. pauses must be
-// sorted by start.
+// AfterRunning returns the time at which a client has run for d since from, not counting the pauses
+// that apply to that client or to all clients. The pauses must be sorted by start, and may overlap.
 func AfterRunning(pauses []history.Interval, client int, from, d time.Duration) time.Duration {
 	end := from + d
 	for _, f := range pauses {
@@ -407,7 +485,7 @@ func AfterRunning(pauses []history.Interval, client int, from, d time.Duration) 
 			break
 		}
 		end += f.To - max(f.From, from)
-		from = f.To
+		from = f.To // so that overlapping pauses are not counted twice
 	}
 	return end
 }

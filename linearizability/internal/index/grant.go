@@ -7,77 +7,122 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Grant collects everything that a history records about one successful acquire. What did not
-// happen has the time Never, and a call that was not made has neither a time nor events.
+// A Grant collects everything that a history records about one successful acquire and its lease.
+//
+// Its calls are never nil. A call that was not made, such as the Release of a grant that was never
+// released, is a placeholder whose times are Never and whose events are -1.
 type Grant struct {
-	ID        int64
-	Token     uint64
-	Client    int
-	Lock      *Lock
-	Mode      history.Mode
+	// ID is the number that the history gives the grant. The numbers start at 1.
+	ID int64
+	// Token is the fencing token, or 0 if the lock has no tokens.
+	Token  uint64
+	Client int
+	Lock   *Lock
+	Mode   history.Mode
+	// AutoRenew reports whether the lock renews the lease by itself.
 	AutoRenew bool
 
-	Acquire, Release *Call
-	// Renewal is the last renewal that succeeded, and Refusal the first whose failure proves the loss.
-	Renewal, Refusal *Call
-	// Calls are all calls on the grant.
+	// Acquire is the call that returned the grant.
+	Acquire *Call
+	// Release is the call that released the grant, whatever its result.
+	Release *Call
+	// Renewal is the last renewal that succeeded.
+	Renewal *Call
+	// Refusal is the first failed renewal which proves that the store no longer had the lease. See
+	// builder.complete for the failures that prove nothing.
+	Refusal *Call
+	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
+	// among them.
 	Calls []*Call
-	// Holds has more than one element if the lease ended and became valid again.
+	// Holds has at least one hold. It has more if the lease ended for its holder and then became
+	// valid again.
 	Holds []*Hold
-	// Sent is the earliest time at which the acquire may have taken effect. Extended is the same for the
-	// last call that definitely extended the lease: the acquire or a successful renewal.
-	Sent, Extended time.Duration
-	// Losses are the reports of its loss that came before any other sign of its end.
+	// Sent is the earliest time at which the acquire may have taken effect. It is the time of the
+	// invoke, unless the history records a later bound (see history.Event.NotBefore).
+	Sent time.Duration
+	// Extended is the earliest time from which the store may count the current lease. It equals
+	// Sent at first, and each successful renewal advances it to when that renewal was sent.
+	Extended time.Duration
+	// Losses has the loss signals and failed renewals that came while the holder still relied on
+	// the lease: before any expiry, loss signal, release or crash.
 	Losses []Loss
 
 	Ending
 	Bounds
 }
 
-// A Loss is a loss signal or a failed renewal.
+// A Loss is an event that tells a holder that its lease is lost: a loss signal or a failed renewal.
 type Loss struct {
+	// Event is the position of that event in the history.
 	Event int
-	// Extended is what Grant.Extended was at that time.
+	// Extended is the value that Grant.Extended had at the time of the event.
 	Extended time.Duration
 }
 
-// Ending has the times at which a grant ended for its holder, other than by a release.
+// Ending has the times at which a grant ended for its holder, other than by a release. Each time is
+// Never if the grant did not end in that way. If the lease becomes valid again, Expire and Lost are
+// reset to Never.
 type Ending struct {
-	// Expire is its expiry by the holder's clock, and Lost the earliest time of its loss signal.
-	Expire, Lost time.Duration
-	// LostEvent is that signal, if there was one.
+	// Expire is when the lease expired by the holder's own clock.
+	Expire time.Duration
+	// Lost is the earliest time at which the lock may have signaled the loss to the holder.
+	Lost time.Duration
+	// LostEvent is the event of the loss signal. It is meaningful only if Lost is not Never.
 	LostEvent int
-	// Crash is when its client crashed, unless that had released it or had been told of its loss.
+	// Crash is when the client crashed. A crash after the release or the loss signal does not
+	// count.
 	Crash time.Duration
-	// Closed is when its client was closed after Expire.
+	// Closed is when the client was closed, if the lease had expired by then and its loss signal
+	// was still due. A closed client need not give that signal.
 	Closed time.Duration
 }
 
-// Bounds say how early a grant may have ended in the store. They follow from the whole history.
+// Bounds say how early a grant may have ended in the store, possibly without its holder's
+// knowledge. They are not recorded, but derived from the whole history by Index.deriveExpiries.
+//
+// Several of them concern retakes. Unless a lock promises NoRetake, a client that acquires a lock
+// which it already holds may be given its own lease again. The two grants are then one lease in the
+// store, and releasing either grant may end both.
 type Bounds struct {
-	// Expiry is the earliest time at which it may have expired.
+	// Expiry is the earliest time at which the lease may have ended other than by its own release.
+	// Normally that is the shortest promised lease after Extended. Tampering, a retake or the
+	// release of another grant of the same lease can make it earlier.
 	Expiry time.Duration
-	// Retaken is when its client may have reacquired the same lease.
+	// Retaken is the earliest time at which the client may have retaken the lease, or Never.
 	Retaken time.Duration
-	// Kept is the earliest time at which its client may have freed the lock, whichever of its grants
-	// it held it by, and KeptMode that at which it may have freed or shared it. Both are 0 with NoRetake.
-	Kept, KeptMode time.Duration
-	// Tampered is the first external modification of the record after the last extension.
+	// Kept is the earliest time at which the client may have stopped having the lock, through this
+	// grant or a retake of it. A retake may end the grant, but does not free the lock for others.
+	// Kept is 0 if the lock promises NoRetake.
+	Kept time.Duration
+	// KeptMode is like Kept, but is no later than when the client may have retaken the lease in
+	// shared mode, which lets other readers in.
+	KeptMode time.Duration
+	// Tampered is the first time, at or after Extended, at which something other than a client
+	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
-	// Rank is the token if that orders the grant among the others, and otherwise 0. It does if tokens are
-	// promised, until an external modification of the record resets them.
+	// Rank is Token if the token can be used to order the grant among the other grants, and
+	// otherwise 0. That requires the lock to promise tokens, and the grant to precede all
+	// tampering, because tampering may reset the tokens.
 	Rank uint64
 
-	Reacquired  bool      // the client may have held this lease already
-	Merged      bool      // it may have been retaken before its last response
-	MayEndEarly bool      // something other than its own release may have ended it
-	Doubt       Exemption // why it may have ended before both its expiry and its release
+	// Reacquired means that this grant may itself be a retake of a lease that the client already
+	// had.
+	Reacquired bool
+	// Merged means that the lease may have been retaken before the last response about this grant.
+	// That response may then describe the later grant.
+	Merged bool
+	// MayEndEarly means that tampering or another call of the same client may have ended the lease
+	// before its own release did.
+	MayEndEarly bool
+	// Doubt is the reason why the grant may have ended before both its regular expiry and its
+	// release, or NotExempt if there is no such reason.
+	Doubt Exemption
 }
 
 // LastHold returns the last of g.Holds.
 func (g *Grant) LastHold() *Hold { return g.Holds[len(g.Holds)-1] }
 
-// GivenUp returns when the holder released g or crashed.
+// GivenUp returns when the holder invoked the release of g or crashed, or Never if it did neither.
 func (g *Grant) GivenUp() time.Duration { return min(g.Release.From, g.Crash) }
 
 // CallsOf returns the calls on g that have one of the given operations.
@@ -85,7 +130,8 @@ func (g *Grant) CallsOf(ops ...history.Op) []*Call {
 	return slices.DeleteFunc(slices.Clone(g.Calls), func(k *Call) bool { return !slices.Contains(ops, k.Op) })
 }
 
-// LastSuccess returns the last call on g with an operation that had succeeded by a time, or nil.
+// LastSuccess returns the last call on g that has the operation op and had succeeded by the given
+// time, or nil if there is no such call.
 func (g *Grant) LastSuccess(op history.Op, by time.Duration) *Call {
 	for _, k := range slices.Backward(g.Calls) {
 		if k.Op == op && k.Succeeded() && k.To <= by {
@@ -95,40 +141,60 @@ func (g *Grant) LastSuccess(op history.Op, by time.Duration) *Call {
 	return nil
 }
 
-// A Hold is the half-open interval in which a client certainly considered itself the holder of a lock.
-// One grant has several if its lease became valid again. A replica holds the lock while it works.
+// A Hold is an interval in which a client certainly considered itself the holder of a lock. A grant
+// has several holds if its lease ended and became valid again.
+//
+// A replica (a client that is an unmodified program) records no grants. Package timeline gives it a
+// hold for each interval in which it works.
 type Hold struct {
+	// Span is half-open: the client no longer holds the lock at To. To is Never if the hold
+	// outlasted the history.
 	Span
-	// Acquire is the call that began it. For a replica it begins with its start, or its previous unit of work.
+	// Acquire is the span of the acquire that gave the grant. For a replica, it is the time in
+	// which the replica must have got the lock: from its start, or its previous unit of work, until
+	// From.
 	Acquire Span
 	Client  int
 	Lock    string
 	Mode    history.Mode
-	Grant   *Grant // empty for a replica
-	Token   uint64
-	// Began and Ended are the indexes of its first and last events. Ended is -1 if it outlasted the history.
+	// Grant is the grant that the hold belongs to. For a replica it points to a zero Grant.
+	Grant *Grant
+	// Token is the fencing token, or 0 if it is unknown. It is unknown after a lease has become
+	// valid again, because the library may have taken a new lease.
+	Token uint64
+	// Began and Ended are the events that began and ended the hold. Ended is -1 if the hold
+	// outlasted the history.
 	Began, Ended int
-	// EndOp is what ended it, and Known when its holder certainly knew that, or Never.
+	// EndOp is the operation of the event that ended the hold: OpRelease, OpExpire, OpLost or
+	// OpCrash. It is zero if the hold did not end, and for a replica.
 	EndOp history.Op
+	// Known is when the holder certainly knew that the hold had ended, or Never. It is later than
+	// To if a loss signal may have come some time before it was recorded.
 	Known time.Duration
-	// Confirmed is when its holder last asked whether it is valid and was told so, or 0. Confirmation is that event.
-	Confirmed    time.Duration
+	// Confirmed is when the holder last asked whether its lease was valid and was told that it was.
+	// It is 0 if the holder never got that answer.
+	Confirmed time.Duration
+	// Confirmation is the event of that answer. It is meaningful only if Confirmed is not 0.
 	Confirmation int
-	// Units has the time of each unit of work of a replica.
+	// Units has the time of each unit of work of a replica. It is nil for other clients.
 	Units []time.Duration
 
-	position int // among the holds of its lock
+	// position is the index of the hold in Lock.Holds.
+	position int
 }
 
-// ExpiredWhenGranted reports whether the lease had ended when it was granted, so that h is no hold at all.
+// ExpiredWhenGranted reports whether the lease had already expired or been lost when the acquire
+// returned. The hold is then empty, because the client never considered itself the holder.
 func (h *Hold) ExpiredWhenGranted() bool {
 	return h.From == h.To && (h.EndOp == history.OpExpire || h.EndOp == history.OpLost)
 }
 
-// Excludes reports whether two holds of different clients cannot have one permit together.
+// Excludes reports whether h and other belong to different clients and cannot share the lock,
+// because at least one of them is exclusive.
 func (h *Hold) Excludes(other *Hold) bool {
 	return h.Client != other.Client && h.Mode.Excludes(other.Mode)
 }
 
-// Later returns the holds of its lock that began after h, which must not be that of a replica.
+// Later returns the holds of the same lock that began after h. It must not be called on the hold of
+// a replica, which has no Lock.
 func (h *Hold) Later() []*Hold { return h.Grant.Lock.Holds[h.position+1:] }

@@ -1,6 +1,23 @@
-// Package index validates a history, and arranges it as locks, calls, grants and holds.
+// Package index validates a history, and arranges its flat list of events as the structures that
+// the rules of the checker read:
 //
-// An event is referred to by its position in the history, and -1 stands for none.
+//   - A [Call] is one operation of a client, from its invoke to its result.
+//   - A [Grant] is a successful acquire, with everything that later happened to its lease.
+//   - A [Hold] is an interval in which a client considered itself the holder of a grant.
+//   - A [Lock] has the calls, grants and holds of one lock name.
+//
+// A call is "in doubt" if its outcome is unknown, for example because its reply was lost. A call in
+// doubt has "settled" once it is assumed to have no further effect (see
+// docs/reference/evidence.md). A "replica" is a client that is an unmodified program, of which only
+// the work and the requests are recorded. A lock is "tampered" with when something other than a
+// client changes its record in the store.
+//
+// An event is referred to by its position in the history, and -1 means that there is no such event.
+// Times are true times: they count from the start of the run, and do not depend on any client's
+// clock. [Never] is the time of something that did not happen.
+//
+// Begin with [Index] and the types above. [New], in build.go, reads the events in one pass. Then
+// expiry.go derives from the whole history how early each grant may have ended.
 package index
 
 import (
@@ -12,45 +29,59 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Index is a history in the form that the checkers use.
+// An Index is a history, arranged for the rules of the checker.
 type Index struct {
+	// Events is the history itself.
 	Events history.Events
 	// End is when recording stopped.
 	End time.Duration
-	// Calls are in the order of their invokes, and Grants in that of their returns.
-	Calls   []*Call
-	Grants  []*Grant
-	Locks   []*Lock
+	// Calls has all calls, in the order in which they were invoked.
+	Calls []*Call
+	// Grants has all grants, in the order in which their acquires returned.
+	Grants []*Grant
+	// Locks has all locks, in the order in which they first appear.
+	Locks []*Lock
+	// ByGrant finds a grant by its ID.
 	ByGrant map[int64]*Grant
-	ByName  map[string]*Lock
+	// ByName finds a lock by its name.
+	ByName map[string]*Lock
 
-	// HasRequestCounts reports whether at least one call has a request count.
+	// HasRequestCounts reports whether the history records, for at least one call, how many
+	// requests the call sent to the store.
 	HasRequestCounts bool
 	// Pauses are the intervals in which a client was paused or the host stalled, sorted by start.
 	Pauses []history.Interval
-	// TimerSlack is the allowance for late timers.
+	// TimerSlack is added to every deadline, because the timers of a real host fire late.
 	TimerSlack time.Duration
 
-	crashes, closes map[int][]int // the events of each client
+	crashes map[int][]int // by client, the events at which it crashed
+	closes  map[int][]int // by client, the events that invoked a close
 }
 
-// Lock holds the operations on one lock, in order of return.
+// A Lock has the operations on one lock name.
 type Lock struct {
-	Name   string
+	Name string
+	// Grants has the grants of the lock, in the order in which their acquires returned.
 	Grants []*Grant
-	Holds  []*Hold
-	// Acquires has all acquires, in the order of their invokes.
+	// Holds has the holds of the lock, in the order in which they began.
+	Holds []*Hold
+	// Acquires has all acquires, whatever their result, in the order in which they were invoked.
 	Acquires []*Call
-	// Attempts are the acquires that failed or are in doubt, and the inspects that reported a holder.
-	// They are followed by those that are Revived.
+	// Attempts has the calls that gave no grant, but may have changed the lock or say who held it.
+	// These are the acquires that failed or are in doubt, and the inspects that reported a holder.
+	// They are in the order in which they ended, followed by the calls that never ended, and then
+	// by the stand-ins for late requests (see Call.Revived).
 	Attempts []*Call
-	// Tampered lists the times at which the record was modified externally.
+	// Tampered lists, in ascending order, the times at which something other than a client changed
+	// the lock's record. In a probe, a fault that breaks the server's guarantees counts as such a
+	// change.
 	Tampered []time.Duration
-	// Damaged lists the period that each modification may affect.
+	// Damaged has, for each element of Tampered, the period in which that change may affect calls.
 	Damaged []Span
 }
 
-// CrashAfter returns the first crash of an event's client after that event, or -1.
+// CrashAfter is given the position of an event, and returns the position of the next crash of that
+// event's client. It returns -1 if the client did not crash afterwards.
 func (x *Index) CrashAfter(at int) int {
 	crashes := x.crashes[x.Events[at].Client]
 	if k, _ := slices.BinarySearch(crashes, at); k < len(crashes) {
@@ -59,13 +90,14 @@ func (x *Index) CrashAfter(at int) int {
 	return -1
 }
 
-// RestartedBetween reports whether a client crashed or was closed between two events.
+// RestartedBetween reports whether a client crashed or was closed strictly between the events from
+// and to.
 func (x *Index) RestartedBetween(client, from, to int) bool {
 	between := func(at int) bool { return from < at && at < to }
 	return slices.ContainsFunc(x.crashes[client], between) || slices.ContainsFunc(x.closes[client], between)
 }
 
-// TimeOrEnd returns the time of an event or, for -1, the end of the recording.
+// TimeOrEnd returns the time of an event, or the end of the recording if event is -1.
 func (x *Index) TimeOrEnd(event int) time.Duration {
 	if event < 0 {
 		return x.End
@@ -73,10 +105,12 @@ func (x *Index) TimeOrEnd(event int) time.Duration {
 	return x.Events[event].Time()
 }
 
-// WaitEnd returns the time at which the caller of an acquire stopped waiting for the lock.
+// WaitEnd returns when the caller of the acquire k stopped waiting for the lock: when k ended, when
+// the caller gave up, or when the recording ended, whichever came first.
 func (x *Index) WaitEnd(k *Call) time.Duration { return min(k.To, x.TimeOrEnd(k.GiveUpEvent)) }
 
-// WaitsBefore is like WaitEnd, but returns Never for a wait that is still open at the end of the history.
+// WaitsBefore returns a time such that the acquire k was waiting at every earlier instant since its
+// invoke. It is like WaitEnd, but returns Never if k was still waiting when the recording ended.
 func (x *Index) WaitsBefore(k *Call) time.Duration {
 	if k.GiveUpEvent < 0 {
 		return k.To
@@ -84,7 +118,8 @@ func (x *Index) WaitsBefore(k *Call) time.Duration {
 	return x.WaitEnd(k)
 }
 
-// ReachedLimit reports whether an acquire reached its wait limit.
+// ReachedLimit reports whether the caller of the acquire k gave up because its wait limit was
+// reached.
 func (x *Index) ReachedLimit(k *Call) bool {
 	return k.GiveUpEvent >= 0 && x.Events[k.GiveUpEvent].TimedOut
 }
@@ -99,15 +134,19 @@ func (l *Lock) GrantsBefore(at time.Duration) int {
 	return sort.Search(len(l.Grants), func(i int) bool { return l.Grants[i].Acquire.To >= at })
 }
 
-// GrantsIn returns the range of the grants that returned in (from, to).
+// GrantsIn returns the bounds of l.Grants[lo:hi], the grants that returned strictly between from
+// and to.
 func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 	lo = l.GrantsBefore(from + 1)
 	return lo, max(lo, l.GrantsBefore(to))
 }
 
-// WritersAfter returns a function from a time to the earliest return of an exclusive grant
-// requested after it. By then, every earlier holder has lost the lock. With unlimited, only grants of
-// calls that wait without a limit count. Those cannot pass a queue, so every earlier waiter is gone too.
+// WritersAfter returns a function that tells by when the holders of l at a given time have
+// certainly lost the lock. The function returns the earliest time at which an exclusive acquire
+// succeeded that was sent after the given time, or Never if no such acquire succeeded.
+//
+// If unlimited is true, only acquires that wait without a time limit count. Such an acquire cannot
+// pass the queue of a fair lock, so its grant also shows that all earlier waiters are gone.
 func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.Duration {
 	writers := slices.DeleteFunc(slices.Clone(l.Grants), func(g *Grant) bool {
 		limited := g.Acquire.Try || x.Events[g.Acquire.Began].HasLimit
@@ -120,7 +159,8 @@ func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.D
 	}
 }
 
-// earliestFrom returns, for each k up to len(grants), the earliest time of any grant in grants[k:].
+// earliestFrom returns a slice whose element k is the minimum of timeOf over grants[k:]. The slice
+// has one more element than grants, and that last element is Never.
 func earliestFrom(grants []*Grant, timeOf func(*Grant) time.Duration) []time.Duration {
 	first := append(make([]time.Duration, len(grants)), Never)
 	for k, g := range slices.Backward(grants) {

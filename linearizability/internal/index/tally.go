@@ -4,24 +4,40 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Exemption is a reason not to count a case against the lock. Each has a row in docs/reference/evidence.md.
+// An Exemption is a reason not to count a case against the lock. A case is one chance for a
+// property to fail, such as a grant or a call. docs/reference/evidence.md says which properties
+// each exemption applies to, and what its limits are.
 type Exemption uint8
 
 // The exemptions.
 const (
+	// NotExempt means that the case is checked.
 	NotExempt Exemption = iota
+	// ExemptOwnLease means that two grants to one client may be the same lease.
 	ExemptOwnLease
+	// ExemptUnknownOutcome means that a request got no definite answer, and may have taken effect.
 	ExemptUnknownOutcome
+	// ExemptMayHaveExpired means that the lease may have run out.
 	ExemptMayHaveExpired
+	// ExemptMayBeHeld means that another client may have had the lock, or a reservation of it.
 	ExemptMayBeHeld
+	// ExemptTampered means that the lock's record was changed from outside, or that the server
+	// broke its guarantees.
 	ExemptTampered
+	// ExemptStalled means that the client was paused or its host stalled.
 	ExemptStalled
+	// ExemptDisturbed means that a fault kept the client from using the store.
 	ExemptDisturbed
+	// ExemptNotMeasured means that the history lacks a measurement that the case needs, such as a
+	// token or a round trip.
 	ExemptNotMeasured
+	// ExemptCutShort means that the client crashed, released or closed, or that the run ended,
+	// before the deadline of the case.
 	ExemptCutShort
 	numExemptions
 )
 
+// exemptionNames has the names that reports show, which are the keys of verdict.Evidence.Exempted.
 var exemptionNames = [numExemptions]string{
 	ExemptOwnLease:       "own-lease",
 	ExemptUnknownOutcome: "unknown-outcome",
@@ -34,16 +50,18 @@ var exemptionNames = [numExemptions]string{
 	ExemptCutShort:       "cut-short",
 }
 
-// Tally counts the cases of one property by exemption. Index NotExempt counts the checked cases.
+// A Tally counts the cases of one property, indexed by their exemption. The element NotExempt
+// counts the cases that were checked.
 type Tally [numExemptions]int
 
-// Count records one case and reports whether it must be checked.
+// Count records one case with the exemption why, and reports whether the case must be checked,
+// which is so if why is NotExempt.
 func (t *Tally) Count(why Exemption) bool {
 	t[why]++
 	return why == NotExempt
 }
 
-// Evidence returns the counts.
+// Evidence returns the counts in the form in which a verdict shows them.
 func (t *Tally) Evidence() verdict.Evidence {
 	e := verdict.Evidence{Checked: t[NotExempt]}
 	for why := NotExempt + 1; why < numExemptions; why++ {

@@ -1,5 +1,7 @@
 package index
 
+// This file has the helpers with which all rules write their messages and list their events.
+
 import (
 	"fmt"
 	"slices"
@@ -12,13 +14,15 @@ import (
 // Text formats a time or a duration for a message.
 func Text(d time.Duration) string { return humanize.Time(int64(d)) }
 
-// SortedUnique sorts events, and removes duplicates and those that are -1.
+// SortedUnique sorts a list of event positions in place, and returns it without duplicates and
+// without the entries that are -1, which stand for no event.
 func SortedUnique(events []int) []int {
 	slices.Sort(events)
 	return slices.DeleteFunc(slices.Compact(events), func(i int) bool { return i < 0 })
 }
 
-// ModeNote returns what a description adds for a mode: nothing for an exclusive one.
+// ModeNote returns the text that marks the mode of a hold in a message: " (shared)" for a shared
+// hold, and "" for an exclusive hold.
 func ModeNote(m history.Mode) string {
 	if m == history.Shared {
 		return " (shared)"
@@ -26,7 +30,8 @@ func ModeNote(m history.Mode) string {
 	return ""
 }
 
-// DetailSuffix formats an event's detail as a message suffix.
+// DetailSuffix returns the detail of an event with a colon in front, for the end of a message. It
+// returns "" if the detail is empty.
 func DetailSuffix(detail string) string {
 	if detail == "" {
 		return ""
@@ -34,7 +39,9 @@ func DetailSuffix(detail string) string {
 	return ": " + detail
 }
 
-// CountNote returns the end of a detail that describes one of count violations, such as " (the first of 3)".
+// CountNote returns a suffix such as " (the first of 3)", for a message that describes only one of
+// count violations. which says how that violation was chosen, such as "first" or "worst". The
+// suffix is empty unless there are several violations.
 func CountNote(which string, count int) string {
 	if count <= 1 {
 		return ""
