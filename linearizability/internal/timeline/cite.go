@@ -10,12 +10,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Cite returns the events that a reader needs to follow a symptom of a probe. A rule names only the
-// events that it compared. Cite adds what led to them: the faults, the life of each grant involved,
-// and the calls on the lock that may have interfered.
+// Cite returns the positions, in ascending order, of the events that a person needs to see to
+// understand a symptom of a probe. A rule names only the events that it compared. Cite adds what
+// led to them: the story of each grant involved, the faults, and the calls on the lock that may
+// have interfered.
 func (t *Timeline) Cite(s verdict.Symptom) []int {
 	events := index.SortedUnique(slices.Clone(s.Events))
-	since := s.At
+	since := s.At // becomes the time of the earliest event that the rule named
 	for _, i := range slices.Clone(events) {
 		e := &t.Index.Events[i]
 		since = min(since, e.Time())
@@ -27,7 +28,9 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 		}
 	}
 	events = append(events, t.interference(s.Lock, since, s.At)...)
-	for _, k := range t.Index.Calls { // a call is cited as a whole
+	// If the start or the result of a call is cited, cite the whole call: its invoke, its give-up
+	// or cancellation, and its end. SortedUnique drops the -1 of an event that does not exist.
+	for _, k := range t.Index.Calls {
 		if slices.Contains(events, k.Began) || k.Returned() && slices.Contains(events, k.Ended) {
 			events = append(events, k.Began, k.GiveUpEvent, k.Ended, t.LastEvent(k.Client, min(k.Canceled, s.At), history.OpCancel))
 		}
@@ -35,7 +38,10 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 	return index.SortedUnique(events)
 }
 
-// lifeOf returns what happened to a grant up to a time. Of its renewals, that is only the last, and the last that succeeded.
+// lifeOf returns the events that tell the story of a grant up to the time until: the starts and
+// ends of its holds, and the invokes of the calls on it. There may be many renewals, so only the
+// last renewal and the last successful renewal are included. The result may contain -1, which
+// stands for no event. If the history has no grant with the given ID, the result names no event.
 func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	g := cmp.Or(t.Index.ByGrant[grant], new(index.Grant))
 	for _, h := range g.Holds {
@@ -46,14 +52,16 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 			events = append(events, h.Ended)
 		}
 	}
-	renewal, renewed := -1, -1
+	renewal := -1 // the invoke of the last renewal
+	renewed := -1 // the invoke of the last successful renewal
 	for _, k := range g.Calls {
 		switch {
 		case k.From > until:
 		case k.Op != history.OpRenew && k.Op != history.OpExtend:
 			events = append(events, k.Began)
 		case k.Succeeded():
-			renewal, renewed = k.Began, k.Began
+			renewal = k.Began
+			renewed = k.Began
 		default:
 			renewal = k.Began
 		}
@@ -61,27 +69,36 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	return append(events, renewal, renewed)
 }
 
-// interference returns, for each client, its last call on a lock up to a time that failed or was
-// canceled, and so may have left something behind, and the last grant that it released in [since, until].
+// interference returns the events of the calls on a lock that may have caused a symptom at the time
+// until. It cites up to two things for each client:
+//
+//   - The client's last call that failed or was canceled, with the story of that call's grant,
+//     because such a call may have left something behind in the store.
+//   - The story of the last grant that the client released in [since, until], because a release may
+//     have ended the lease of another client.
 func (t *Timeline) interference(lock string, since, until time.Duration) (events []int) {
-	failed, released := map[int]bool{}, map[int]bool{}
+	failed := map[int]bool{}   // the clients whose last failed call has been found
+	released := map[int]bool{} // the clients whose last release has been found
 	for _, k := range slices.Backward(t.Calls) {
 		if k.Lock != lock || k.From > until {
 			continue
 		}
 		if (k.Failed() || k.Canceled < until) && !failed[k.Client] {
-			failed[k.Client], events = true, append(events, k.Began)
+			failed[k.Client] = true
+			events = append(events, k.Began)
 			events = append(events, t.lifeOf(k.Grant, until)...)
 		}
 		releases := k.Op == history.OpRelease || k.Op == history.OpRepeat
 		if releases && k.To >= since && !released[k.Client] {
-			released[k.Client], events = true, append(events, t.lifeOf(k.Grant, until)...)
+			released[k.Client] = true
+			events = append(events, t.lifeOf(k.Grant, until)...)
 		}
 	}
 	return events
 }
 
-// LastGrant returns the event that began the last hold of a lock before a time, or -1.
+// LastGrant returns the position of the event that began the last hold of a lock before the given
+// time, or -1 if no hold began before then.
 func (t *Timeline) LastGrant(lock string, before time.Duration) int {
 	for _, h := range slices.Backward(t.HoldsOf(lock)) {
 		if h.From < before {

@@ -1,5 +1,9 @@
 package timeline
 
+// This file decides when the lease behind a hold may have ended without a bug in the lock, and what
+// shows that the lease has ended. The rules use these times as excuses. docs/reference/checker.md
+// defines the terms "unavoidable expiry" and "server fault".
+
 import (
 	"slices"
 	"time"
@@ -10,8 +14,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// LeaseKind returns the declared kind of lease. Measurement can only make it stricter: a fixed lease that
-// was seen to be renewed must go on being renewed.
+// LeaseKind returns the kind of lease that the lock is held to. It is the declared kind, with one
+// exception: a lease that is declared fixed, but that the library was measured to renew, counts as
+// renewed. A measurement can thus make the check stricter, but never more lenient.
 func (p *Pass) LeaseKind() history.LeaseKind {
 	if p.Contract.Lease == history.Fixed && p.Profile.Renewed {
 		return history.Renewed
@@ -19,7 +24,9 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 	return p.Contract.Lease
 }
 
-// UnavoidableExpiry returns from when the lease of h may have ended although the lock did all it could, or Never.
+// UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
+// did everything right. It returns Never if nothing excuses an expiry, which is always so outside
+// of probes, and for a lease that is permanent or of an undeclared kind.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
 		return index.Never
@@ -30,26 +37,36 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	case history.Renewed:
 		return p.missedRenewal(h)
 	case history.Connection:
-		if !p.Profile.Files {
+		if !p.Profile.Files { // a file lock has no connection to lose
 			return p.lostConnection(h)
 		}
 	}
 	return index.Never
 }
 
-// LeaseStart returns the earliest time from which the server may count the lease of h: shortly before the
-// last request of its acquire, or before a fault that held the acquire up, or at the last manual renewal.
+// LeaseStart returns the earliest time from which the server may count the lease of h. If the
+// holder renewed the lease manually, that is when it invoked the last renewal that succeeded.
+//
+// Otherwise the time must be estimated, because a blocking acquire may wait long before the server
+// grants the lease. The estimate is shortly before the last request of the acquire, or earlier if a
+// fault held the acquire up. It is never before the invoke of the acquire.
 func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	if k := h.Grant.LastSuccess(history.OpExtend, index.Never); k != nil {
 		return k.From
 	}
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
-	if len(t.requests) > 0 { // the reply may be to an old request, such as a watch
+	// If the requests were recorded, the lease starts with the last request before the grant. But a
+	// very old request, such as a watch that waited for a release, does not date the lease, so
+	// there is a limit on how far the start moves back.
+	if len(t.requests) > 0 {
 		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		// A delayed request of an earlier call is like a fault of another client: it counts only if the acquire waited for it.
+		// A fault that hit the client during the acquire may have delayed the reply, so the lease
+		// may be as old as the fault. A fault that delays a single request of an earlier call does
+		// not hit this acquire. Like a fault of another client, it counts only if it blocked the
+		// acquire in the server.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
 			start = min(start, f.From)
@@ -60,15 +77,23 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	return max(h.Acquire.From, start-limits.LeaseStartSlack(t.Lease))
 }
 
-// missedRenewal returns when an interruption had kept the holder of h from renewing for too long, or Never.
-// It explains only a takeover that follows soon. A lease that outlives that has been renewed again.
+// missedRenewal returns the earliest time at which the renewed lease of h may have expired because
+// an interruption kept its holder from renewing, or Never.
+//
+// An interruption counts only if another hold began during it or soon after it. If nobody took over
+// by then, the holder has had time to renew its lease again, so the interruption excuses no later
+// overlap.
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
 	for _, i := range p.interruptionsOf(h.Client) {
-		reach, expiry := i.Span, i.tooLong
-		if p.Profile.Session { // its lease is older than the hold
+		reach := i.Span // the interruption affects a hold that overlaps this span
+		expiry := i.tooLong
+		if p.Profile.Session {
+			// The lease belongs to a session that is older than the hold, so even an interruption
+			// that ended shortly before the acquire may let the lease expire.
 			reach.To += p.Expiry
 		} else {
+			// A new lease lasts for its full length even if it is never renewed.
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
 		takesOver := func(o *index.Hold) bool {
@@ -81,13 +106,14 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	return first
 }
 
-// lostConnection returns the start of the first fault that may have closed the connection of h, or Never. A
-// delay can do that only by making a request time out.
+// lostConnection returns the earliest time at which a fault may have closed the connection that the
+// lease of h depends on, or Never. A network cut or an outage of the server may close the
+// connection at once. A delay can close it only by making a request time out.
 func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	first := index.Never
 	for _, f := range p.Faults {
 		switch {
-		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known):
+		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known): // f does not affect h
 		case f.Impact() == fault.Cuts, f.Impact() == fault.Outage:
 			first = min(first, f.From)
 		case f.Impact() == fault.Delays && f.To-f.From > p.RequestTimeout:
@@ -97,13 +123,17 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	return first
 }
 
-// ServerFault returns from when the server may have dropped the lease of h by breaking its own contract, or by
-// letting the record be changed from outside. It is Never if neither happened during h.
+// ServerFault returns the earliest time at which the server may have dropped the lease of h through
+// no fault of the lock, or Never. That is when the server broke its own guarantees, for example by
+// losing a write, or when the lock's record was changed from outside. The time may be after the end
+// of h.
 func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	first := index.Never
-	if h.Grant.ID != 0 {
+	if h.Grant.ID != 0 { // the hold of a replica has no grant
 		first = h.Grant.Tampered
 	}
+	// A fault that was active during the acquire counts from its start, which may precede the
+	// grant.
 	for _, f := range t.Faults {
 		if f.Impact() == fault.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
 			first = min(first, f.From)
@@ -112,20 +142,27 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede reports whether a hold that began after h may have had the lock before it, and only learned that late.
+// MayPrecede is given a hold h and a later hold. It reports whether the later hold may really have
+// had the lock first, and only received its grant late. For that, the later hold's acquire must
+// have been under way when h began, and its lease must have had an excuse to end by then. A lock
+// that promises FencedOnly needs no excuse, because its holders may learn of a loss late.
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 	return stale && later.Acquire.From <= h.From
 }
 
-// Takeover returns the first hold that began between two times, and shows that h no longer had the lock
-// then. It returns nil if there is none, and for a semaphore, where a later hold may have another permit.
+// Takeover returns the first hold of another client that began in [from, to) and proves that h no
+// longer had the lock. It returns nil if there is no such hold. It always returns nil for a
+// semaphore, because a later hold may use another permit.
 func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 	for _, next := range h.Later() {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		byToken, byTime := next.Token > h.Token && h.Token != 0, !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
+		// next must have followed h in the store too. A greater token proves that. So does its
+		// later start, unless its grant may have arrived late.
+		byToken := next.Token > h.Token && h.Token != 0
+		byTime := !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
 		isLater := byToken || byTime
 		if next.From >= from && next.Excludes(h) && isLater {
 			return next
@@ -134,8 +171,9 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 	return nil
 }
 
-// LostAt returns when the holder of h learned that it had lost the lock. The expiry of a lease that is
-// declared fixed is no loss.
+// LostAt returns when the holder of h learned that it had lost the lock: from a loss signal, from
+// the expiry of its lease, or from a release that failed. lost is false if none of these ended h.
+// The expiry of a fixed lease does not count as a loss, because such a lease is meant to expire.
 func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
 	g := h.Grant
 	switch {
@@ -147,8 +185,9 @@ func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
 	return 0, false
 }
 
-// SharedWithThread reports whether another thread of its client had the lock during h. If threads are declared
-// to share the lock, the release of either may end both holds.
+// SharedWithThread reports whether the contract lets the threads of a client share the lock, and
+// another thread of the same client had the lock during h. The release of either thread may then
+// end both holds.
 func (p *Pass) SharedWithThread(h *index.Hold) bool {
 	return p.Contract.SharedByThreads && slices.ContainsFunc(p.HoldsOf(h.Lock), func(o *index.Hold) bool {
 		return o.Client == h.Client && o.Grant != h.Grant && o.Overlaps(h.From, h.Known)

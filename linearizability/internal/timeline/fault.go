@@ -10,71 +10,90 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// A Fault is a fault of one client or of the server. A crash lasts until the new process has started.
+// A Fault is a fault that a probe injected into one client or into the server, with the time in
+// which it was active.
 type Fault struct {
+	// Span is the time in which the fault was active. A crash lasts until the client's new process
+	// has started. To is Never if the fault outlasted the history.
 	index.Span
 	fault.Fault
-	// Began and Ended are its events. Ended is -1 if it outlasted the history.
+	// Began and Ended are the positions of the events at From and To. Ended is -1 if the fault
+	// outlasted the history.
 	Began, Ended int
 }
 
 // OfServer reports whether f is a fault of the server, which hits every client.
 func (f Fault) OfServer() bool { return f.Target == fault.Store }
 
-// Hits reports whether f disturbs a client.
+// Hits reports whether f is a fault of the given client or of the server.
 func (f Fault) Hits(client int) bool { return f.Target == client || f.OfServer() }
 
 // OfNetwork reports whether f loses or delays messages.
 func (f Fault) OfNetwork() bool { return f.Impact() == fault.Cuts || f.Impact() == fault.Delays }
 
-// IsBrief reports whether f is a network fault that left time to renew.
+// IsBrief reports whether f is a network fault that was short enough to leave a holder time to
+// renew its lease afterwards.
 func (t *Timeline) IsBrief(f Fault) bool { return f.OfNetwork() && f.To-f.From < t.Brief }
 
+// readFault updates t.Faults and t.serverStalls if e begins or ends a fault or a stall of the
+// server. event is the position of e in the history.
 func (t *Timeline) readFault(event int, e *history.Event) {
 	open := index.Span{From: e.Time(), To: index.Never}
-	injected, begins := e.Fault, e.Phase == history.Invoke
+	injected := e.Fault // nil unless e is about a fault
+	begins := e.Phase == history.Invoke
 	switch {
 	case e.Op == history.OpStall && begins:
 		t.serverStalls = append(t.serverStalls, open)
 	case e.Op == history.OpStall && len(t.serverStalls) > 0:
 		t.serverStalls[len(t.serverStalls)-1].To = e.Time()
 	case e.Op == history.OpCrash, e.Op == history.OpStart:
-		injected, begins = &fault.Fault{Effect: fault.Crash, Target: e.Client}, e.Op == history.OpCrash
+		// A crash begins with the client's OpCrash, and ends with its next OpStart.
+		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
+		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
-		return // the client's own events say when it was down
+		return // the injection of a crash is ignored, because the case above records the crash
 	}
 	switch {
 	case injected == nil:
 	case begins:
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
-	default:
+	default: // e ends a fault
 		for i, f := range t.Faults {
 			if f.Ended < 0 && f.Fault == *injected {
-				t.Faults[i].To, t.Faults[i].Ended = e.Time(), event
+				t.Faults[i].To = e.Time()
+				t.Faults[i].Ended = event
 			}
 		}
 	}
 }
 
-// FaultScope returns what the faults up to a time have done to a client, and since when none has kept it
-// from working. That is later than at if one is still active.
+// FaultScope summarizes, for one client, the faults that began up to the time at. e says whether
+// there were faults, and whether any of them hit this client or the server. healed is the time from
+// which none of those faults can have kept the client from making progress. It is 0 if there was no
+// fault, and later than at if a fault is still active.
 func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
-		case f.From > at:
+		case f.From > at: // the fault has not begun yet
 		case f.Hits(client):
-			e, healed = limits.ThisClient, max(healed, f.To)
+			e = limits.ThisClient
+			healed = max(healed, f.To)
 		case f.Effect == fault.Crash:
-			e, healed = max(e, limits.OtherClient), max(healed, f.From)
+			// Another client's crash counts as healed at once, because nobody needs to wait for
+			// that client to restart.
+			e = max(e, limits.OtherClient)
+			healed = max(healed, f.From)
 		default:
-			e, healed = max(e, limits.OtherClient), max(healed, f.To)
+			e = max(e, limits.OtherClient)
+			healed = max(healed, f.To)
 		}
 	}
 	return e, healed
 }
 
-// TimesToCheck returns the times at which to check a bound on s: just before each fault that begins in it, and at its
-// end. A fault thus excuses nothing that was overdue before it.
+// TimesToCheck returns the times at which to check whether a wait that lasted for s had exceeded
+// its time limit: just before each fault that began during s, and at the end of s. Checking only at
+// the end would let a fault excuse a limit that had been missed before the fault began.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	for _, f := range t.Faults {
 		if s.From < f.From && f.From <= s.To {
@@ -84,8 +103,9 @@ func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	return append(all, s.To)
 }
 
-// Overdue returns the first part of s in which a client had to wait for longer than its limit, after the faults until
-// then had healed. ok is false if there is none.
+// Overdue checks whether a client that waited during s had to wait for too long. The wait counts
+// only from when the faults so far had healed, and limit returns how long it may last after those
+// faults. Overdue returns the first part of s that exceeded the limit. ok is false if no part did.
 func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) time.Duration) (late index.Span, ok bool) {
 	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
@@ -97,19 +117,22 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) t
 	return index.Span{}, false
 }
 
-// WithRecovery returns the time in which f can end the new leases of a client that it hits. A session that
-// missed heartbeats may yet expire, and after a fault of the server a pool may have broken connections.
+// WithRecovery returns the span of f, extended by the time in which the aftereffects of f can still
+// end a new lease of a client that f hit.
 func (t *Timeline) WithRecovery(f Fault) index.Span {
 	switch {
 	case f.OfServer():
+		// A client's connection pool may still have connections that the fault has broken.
 		f.To += limits.StartupTime
 	case t.Profile.Session && (f.OfNetwork() || f.Impact() == fault.Pauses):
+		// The lease belongs to a session, which may still expire because it missed heartbeats
+		// during the fault.
 		f.To += t.Expiry
 	}
 	return f.Span
 }
 
-// Pauses returns the times in which a client was paused.
+// Pauses returns the times in which a fault kept the client from running.
 func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 	for _, f := range t.Faults {
 		if f.Impact() == fault.Pauses && f.Target == client {
@@ -119,27 +142,35 @@ func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 	return pauses
 }
 
-// Blocked reports whether the acquire of h waited for the end of f, as it does behind another client's open
-// transaction: it sent nothing for a timeout before that, and was granted soon after.
+// Blocked reports whether the acquire of h appears to have been blocked in the server until f
+// ended. That can happen even if f hit another client, for example if that client was paused inside
+// a transaction that the acquire had to wait for. The signs are that the acquire sent no request
+// for a whole request timeout before f ended, and that it was granted soon after f ended.
 func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
-	end := f.To - limits.FaultEndSlack(t.RequestTimeout) // the end of a fault is recorded late
+	// The end of a fault is recorded a little after the fault has really ended.
+	end := f.To - limits.FaultEndSlack(t.RequestTimeout)
 	waited := h.Acquire.From < end && end <= h.Acquire.To && h.Acquire.To < f.To+t.Expiry
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
-// An interruption is a time in which a client could not renew. By tooLong it had lasted long enough to cost a lease.
+// An interruption is a time in which a client could not renew its lease, and that lasted long
+// enough to cost the client the lease.
 type interruption struct {
 	index.Span
+	// tooLong is the time within the span from which the lease may have been lost.
 	tooLong time.Duration
 }
 
-// interruptionsOf returns those of a client: faults that add up to Brief within one lease, outages of the
-// server, and stalls.
+// interruptionsOf returns the interruptions of a client. There are two kinds. The client's own
+// pauses and network faults count only if they add up to p.Brief within one ttl, because shorter
+// faults leave time to renew. An outage or a stall of the server, and a long stall of the host,
+// count from their start.
 func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
 	}
-	gaps, outages := p.Pauses(client), slices.Concat(p.LongStalls(), p.ServerStalls)
+	gaps := p.Pauses(client)
+	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
 	for _, f := range p.Faults {
 		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)
@@ -152,11 +183,18 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	return all
 }
 
-// addingUp returns the runs of gaps that add up to a length within a window.
+// addingUp returns an interruption for each run of consecutive gaps whose durations add up to
+// length, at most window after the start of the run's first gap. The interruption lasts from the
+// start of the first gap to the end of the last, and its tooLong is the time at which the sum
+// reaches length.
+//
+// The gaps must be disjoint and in order, unless length is 0. In that case every gap is an
+// interruption by itself.
 func addingUp(gaps []index.Span, length, window time.Duration) (all []interruption) {
 	for i, first := range gaps {
-		left := length
+		left := length // how much is still missing from the sum
 		for _, g := range gaps[i:] {
+			// Give up on this run if the sum can no longer be reached within the window.
 			if g.From+left > first.From+window {
 				break
 			}
@@ -170,7 +208,8 @@ func addingUp(gaps []index.Span, length, window time.Duration) (all []interrupti
 	return all
 }
 
-// LongStalls returns the times in which the host stalled for a third of a lease, which is like a pause of every client.
+// LongStalls returns the times in which the stalls of the host add up to limits.LongStall within
+// one ttl. Such stalls can cost a lease, just as a pause of every client would.
 func (p *Pass) LongStalls() (all []index.Span) {
 	for _, i := range addingUp(p.Stalls, limits.LongStall(p.TTL), p.TTL) {
 		all = append(all, i.Span)

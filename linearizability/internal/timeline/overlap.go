@@ -1,5 +1,8 @@
 package timeline
 
+// This file connects the holds of a timeline to package model, which asks porcupine whether they
+// overlap. It also describes an overlap, and counts how often a lock had the chance to allow one.
+
 import (
 	"cmp"
 	"fmt"
@@ -13,27 +16,44 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// ForModel returns holds in the terms of package model, each with its position as its ID. end returns the
-// earliest time at which a hold may have ended. The latest start and the earliest end are the best for
-// a linearization, so both are instants, unless the hold may have been over before it began.
+// ForModel converts holds to the form that package model checks. The ID of each result is its
+// position in holds. The function end returns the earliest time at which a hold may have ended,
+// which lets the caller apply excuses.
+//
+// A shorter hold can only conflict with fewer holds, so each hold is given its latest start and its
+// earliest end, both as instants.
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
-		m := &model.Hold{ID: i, Client: h.Client, Shared: h.Mode == history.Shared, Token: h.Token, Reacquired: true}
-		m.Acquire, m.End = model.At(h.From), model.At(end(h))
+		m := &model.Hold{
+			ID:         i,
+			Client:     h.Client,
+			Shared:     h.Mode == history.Shared,
+			Token:      h.Token,
+			Reacquired: true, // always let a client keep its own token
+		}
+		m.Acquire = model.At(h.From)
+		m.End = model.At(end(h))
 		if m.End.To < h.From {
-			m.Acquire.From, m.End.To = min(h.Acquire.From, h.From), h.From
+			// The lease may have ended before the grant arrived. The client still had the lock at
+			// some instant of its acquire, and porcupine must find that instant.
+			m.Acquire.From = min(h.Acquire.From, h.From)
+			m.End.To = h.From
 		}
 		all[i] = m
 	}
 	return all
 }
 
-// OwnEnd returns the end of h, for ForModel.
+// OwnEnd returns the recorded end of h. Pass it to ForModel to check holds without any excuse.
 func OwnEnd(h *index.Hold) time.Duration { return h.To }
 
-// Conflict is like model.Conflict, for ForModel(holds, end). Its result is in the order of holds.
-func (p *Pass) Conflict(m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration) (conflict []*index.Hold, err error) {
+// Conflict returns a minimal subset of the holds that is not linearizable for m, in the order of
+// holds, or nil if the holds are linearizable. The function end is as for ForModel, and the errors
+// are those of model.Conflict.
+func (p *Pass) Conflict(
+	m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration,
+) (conflict []*index.Hold, err error) {
 	found, err := model.Conflict(p.Context, m, ForModel(holds, end))
 	slices.SortFunc(found, func(a, b *model.Hold) int { return a.ID - b.ID })
 	for _, h := range found {
@@ -42,21 +62,35 @@ func (p *Pass) Conflict(m model.Lock, holds []*index.Hold, end func(*index.Hold)
 	return conflict, err
 }
 
-// Overlap describes holds that need more permits than there are, as a symptom of the last of them.
+// Overlap returns the symptom for holds that together need more permits than the lock has. conflict
+// must be in the order in which the holds began. The symptom is attributed to the last hold,
+// because its grant exceeded the limit.
 func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 	first, last := conflict[0], conflict[len(conflict)-1]
-	s := verdict.Symptom{Kind: verdict.TwoHolders, Note: "two holders", Lock: last.Lock, Client: last.Client, At: last.From, Size: t.End - last.From}
+	s := verdict.Symptom{
+		Kind:   verdict.TwoHolders,
+		Note:   "two holders",
+		Lock:   last.Lock,
+		Client: last.Client,
+		At:     last.From,
+		Size:   t.End - last.From,
+	}
 	var holders []string
 	for _, h := range conflict {
-		s.Size, s.Events = max(0, min(s.Size, h.To-last.From)), append(s.Events, h.Began, max(h.Began, h.Ended))
-		holders = append(holders, fmt.Sprintf("c%d from %s%s (grant %d)", h.Client, index.Text(h.From), index.ModeNote(h.Mode), h.Grant.ID))
+		// The overlap lasts from the start of the last hold until any of the holds ends.
+		s.Size = max(0, min(s.Size, h.To-last.From))
+		s.Events = append(s.Events, h.Began, max(h.Began, h.Ended)) // Ended is -1 if h never ended
+		holders = append(holders,
+			fmt.Sprintf("c%d from %s%s (grant %d)", h.Client, index.Text(h.From), index.ModeNote(h.Mode), h.Grant.ID))
 	}
 	s.Events = index.SortedUnique(s.Events)
 	if len(conflict) > 2 {
-		s.Detail = fmt.Sprintf("%d clients held %s for %s, limit %d: %s", len(conflict), s.Lock, index.Text(s.Size), t.Permits(), strings.Join(holders, ", "))
+		s.Detail = fmt.Sprintf("%d clients held %s for %s, limit %d: %s",
+			len(conflict), s.Lock, index.Text(s.Size), t.Permits(), strings.Join(holders, ", "))
 		return s
 	}
-	until, size := "-"+index.Text(first.To), index.Text(s.Size)
+	until := "-" + index.Text(first.To)
+	size := index.Text(s.Size)
 	if first.To == index.Never {
 		until = " to the end of the run"
 	}
@@ -69,25 +103,38 @@ func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 	return s
 }
 
+// howBegan returns the words with which a message says how h began, such as "acquired it".
 func (t *Timeline) howBegan(h *index.Hold) string {
 	e := &t.Index.Events[h.Began]
 	if e.Time() != h.From {
+		// The hold does not begin with an event of its own. A rule has derived it from an earlier
+		// hold, as for a downgrade.
 		return "still held it"
 	}
-	return cmp.Or(map[history.Op]string{history.OpResume: "considered it valid again", history.OpReenter: "reentered it"}[e.Op], "acquired it")
+	phrases := map[history.Op]string{
+		history.OpResume:  "considered it valid again",
+		history.OpReenter: "reentered it",
+	}
+	return cmp.Or(phrases[e.Op], "acquired it")
 }
 
-// Contention counts how often a lock was put to the test, given holds of it. Its cases are the acquires
-// that were in progress while m left them no permit, and excess is the number of grants made then.
+// Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
+// that lock. cases is the number of acquires that were in progress while the holds left them no
+// permit under the model m. excess is the number of acquires that were granted at such a time.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
-	all, own := [2]index.IntervalSet{}, [2]index.ClientIntervals{{}, {}} // by mode
+	// Both arrays are indexed by history.Mode. all has the holds of all clients, and own has the
+	// same holds by client. The sets take closed intervals, so each hold ends at To-1.
+	all := [2]index.IntervalSet{}
+	own := [2]index.ClientIntervals{{}, {}}
 	for _, h := range holds {
 		if h.To > h.From {
 			all[h.Mode].Add(h.From, h.To-1)
 			own[h.Mode].Of(h.Client).Add(h.From, h.To-1)
 		}
 	}
-	// full looks at the instants in [from, to), which is the moment before from if that is empty.
+	// full reports whether the holds that overlap [from, to) leave no permit for an acquire of the
+	// client in the given mode. If from equals to, it considers the holds that began before that
+	// instant and still last.
 	full := func(client int, mode history.Mode, from, to time.Duration) bool {
 		count := func(of history.Mode) int {
 			if m.ThreadsShare {
@@ -98,10 +145,14 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		if mode == history.Shared {
 			return count(history.Exclusive) >= m.Permits
 		}
+		// All shared holds together take one permit.
 		return count(history.Exclusive)+min(1, count(history.Shared)) >= m.Permits
 	}
+	// count adds a case if an acquire that lasted from from until to found no permit.
 	count := func(client int, mode history.Mode, from, to time.Duration) {
-		// Holds that follow each other must not add up, so in a semaphore only the ends of the call count.
+		// With one permit, any hold during the call is enough. In a semaphore, holds that follow
+		// each other would add up as if they were concurrent, so only the first and the last
+		// instant of the call are examined.
 		during := m.Permits == 1 && full(client, mode, from, to)
 		if during || full(client, mode, from, min(from+1, to)) || full(client, mode, to-1, to) {
 			cases++

@@ -1,5 +1,18 @@
-// Package timeline presents a history in the terms of docs/reference/checker.md: holds, calls, faults and
-// stalls. The rules of packages safety and liveness read it, and report their symptoms to it.
+// Package timeline presents a history in the terms of docs/reference/checker.md: holds, calls,
+// faults and stalls. It answers the questions that several rules share, such as from when a lease
+// may have expired without any bug in the lock. The rules themselves are in the packages safety,
+// liveness, tasks and promises.
+//
+// A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
+// applied to those facts, and collects the symptoms that the rule reports. Begin with these three
+// types. Then fault.go describes the faults, expiry.go derives when they may have ended a lease,
+// overlap.go connects the holds to porcupine, and cite.go selects the events that a report shows.
+//
+// A probe is a short script of calls with up to two faults, and a random run is a long run with
+// random calls and faults. The subject of a probe may be an application: an unmodified program,
+// whose running copies are called replicas. A replica counts as holding the lock while it works. A
+// pause is a fault that stops one client, whereas a stall is an unplanned time in which the host or
+// the server did not run.
 package timeline
 
 import (
@@ -16,25 +29,36 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Timeline is a valid history with its parameters. All its lists are in the order of their start.
+// A Timeline is a valid history with its parameters and time limits. All its lists are ordered by
+// the start of their elements.
 type Timeline struct {
 	history.Params
+	// Timing has the time limits that follow from the ttl and from the measurements of the lock.
 	limits.Timing
+	// Index has the events, arranged as calls, grants and holds.
 	Index *index.Index
-	// Holds has the holds of each lock, in the order of Index.Locks. An application has one lock.
+	// Holds has the holds of each lock, in the order of Index.Locks. For an application it has a
+	// single list, with the intervals in which the replicas worked.
 	Holds [][]*index.Hold
-	// Calls and Faults are empty unless the history is that of a probe.
-	Calls  []*index.Call
+	// Calls has the calls that the script of a probe made. It is empty for other histories.
+	Calls []*index.Call
+	// Faults has the faults of a probe, including crashes. It is empty for other histories.
 	Faults []Fault
 
-	requests     map[int][]*history.Event // by client
+	// requests has, for each client, the events that record its requests to the server. It is nil
+	// unless the history is that of a probe.
+	requests map[int][]*history.Event
+	// serverStalls are the times in which the server answered nobody, although no fault was active.
 	serverStalls []index.Span
 }
 
-// New returns the timeline of an index. Its Profile is never nil, and its End is set.
+// New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
+// is never nil: a history that is not that of a probe gets an empty Profile. Use IsProbe to tell
+// the two apart.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
-	t.End, t.Profile = x.End, cmp.Or(p.Profile, new(history.Profile))
+	t.End = x.End
+	t.Profile = cmp.Or(p.Profile, new(history.Profile))
 	t.Timing = limits.NewTiming(*t.Profile, p.TTL)
 	for _, l := range x.Locks {
 		t.Holds = append(t.Holds, l.Holds)
@@ -48,12 +72,15 @@ func New(x *index.Index, p history.Params) *Timeline {
 	return t
 }
 
-// readProbe reads the calls of the script, the faults and the requests.
+// readProbe collects what only a probe records: the calls of its script, the requests and the
+// faults.
 func (t *Timeline) readProbe() {
 	t.Calls = slices.DeleteFunc(slices.Clone(t.Index.Calls), func(k *index.Call) bool { return k.Name() == "" })
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
+		// A replica releases the lock by writing a record without a lease, which counts as a
+		// request.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
@@ -62,29 +89,39 @@ func (t *Timeline) readProbe() {
 	}
 }
 
-// readWork makes each work interval of a replica a hold.
+// readWork replaces t.Holds by one hold for each interval in which a replica worked. An application
+// records no acquires or releases, so its work is the only sign that it considers itself the
+// holder.
 func (t *Timeline) readWork() {
 	t.Holds = make([][]*index.Hold, 1)
 	for _, w := range limits.WorkIntervals(&t.Params, t.Index.Events) {
 		t.Holds[0] = append(t.Holds[0], &index.Hold{
-			Span: index.Span{From: w.From, To: w.To}, Acquire: index.Span{From: w.After, To: w.From},
-			Client: w.Client, Grant: new(index.Grant), Known: w.To, Units: w.Units,
-			Began: t.LastEvent(w.Client, w.From, history.OpWork), Ended: t.LastEvent(w.Client, w.To, history.OpWork),
+			Span:    index.Span{From: w.From, To: w.To},
+			Acquire: index.Span{From: w.After, To: w.From},
+			Client:  w.Client,
+			Grant:   new(index.Grant),
+			Known:   w.To,
+			Units:   w.Units,
+			Began:   t.LastEvent(w.Client, w.From, history.OpWork),
+			Ended:   t.LastEvent(w.Client, w.To, history.OpWork),
 		})
 	}
 }
 
-// WithStalls returns a timeline in whose index the stalls extend every deadline.
+// WithStalls returns a timeline of the same history whose index counts the recorded stalls of the
+// host as pauses of all clients, so that they extend every deadline. The checker builds the first
+// index of a history without the stalls.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
 	if !t.IsProbe() {
-		p.Profile = nil
+		p.Profile = nil // New has set an empty Profile, with which the history would count as a probe
 	}
-	x, _ := index.New(&p, t.Index.Events) // the events were valid before
+	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
 	return New(x, p)
 }
 
-// HoldsOf returns the holds of a lock.
+// HoldsOf returns the holds of the named lock, or nil if the history has no such lock. It does not
+// return the holds of replicas.
 func (t *Timeline) HoldsOf(lock string) []*index.Hold {
 	return cmp.Or(t.Index.ByName[lock], new(index.Lock)).Holds
 }
@@ -92,7 +129,8 @@ func (t *Timeline) HoldsOf(lock string) []*index.Hold {
 // AllHolds returns the holds of all locks.
 func (t *Timeline) AllHolds() []*index.Hold { return slices.Concat(t.Holds...) }
 
-// LastEvent returns the last event of a client up to a time that has one of the given operations, or -1.
+// LastEvent returns the position in the history of the client's last event, up to and including the
+// time at, that has one of the given operations. It returns -1 if there is no such event.
 func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) int {
 	h := t.Index.Events
 	for i := sort.Search(len(h), func(i int) bool { return h[i].Time() > at }) - 1; i >= 0; i-- {
@@ -109,11 +147,12 @@ func (t *Timeline) IsProbe() bool { return t.requests != nil }
 // IsApplication reports whether the clients are replicas of an unmodified program.
 func (t *Timeline) IsApplication() bool { return t.Profile.Work != history.Work{} }
 
-// Permits returns how many writers may hold a lock at once.
+// Permits returns how many exclusive holders a lock may have at once: 1, or more for a semaphore.
 func (t *Timeline) Permits() int { return max(1, t.Promises.Holders) }
 
-// LastRequest returns a client's last request up to a time, or the zero Event. If a replica released its
-// lock with that, it is an OpClaim.
+// LastRequest returns the client's last request up to and including the time at, or an empty event
+// if there is no such request. The event is an OpRequest, or an OpClaim if a replica released the
+// lock with that request.
 func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	if i := t.requestsUntil(client, at); i > 0 {
 		return t.requests[client][i-1]
@@ -121,7 +160,7 @@ func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	return new(history.Event)
 }
 
-// NextRequest returns the time of a client's first request after a time, or Never.
+// NextRequest returns the time of the client's first request after the time at, or Never.
 func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	if i := t.requestsUntil(client, at); i < len(t.requests[client]) {
 		return t.requests[client][i].Time()
@@ -129,50 +168,68 @@ func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	return index.Never
 }
 
+// requestsUntil returns how many requests the client had sent up to and including the time at.
 func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
-// A Rule is one of the default invariants, which apply whatever a lock promises.
+// A Rule checks a part of the default invariants, which apply whatever a lock promises.
+// docs/reference/checker.md specifies them.
 type Rule struct {
-	// Property is the property that its symptoms belong to.
+	// Property is the name of the property under which the rule's symptoms are reported.
 	Property string
-	Check    func(*Pass)
-	// AnyRun means that it applies to random runs too, and not only to probes. There, only a server fault is an excuse.
+	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
+	Check func(*Pass)
+	// AnyRun means that the rule applies to random runs as well as to probes. In a random run, a
+	// server fault is the only excuse for a hold that ends early.
 	AnyRun bool
 }
 
-// A Pass is one application of rules to a timeline. The passes over one history differ in the
-// declarations and the stalls that they assume.
+// A Pass is one application of a rule to a timeline, with its assumptions and its results. The
+// checker may apply a rule to the same history several times: first strictly, then with the stalls,
+// to see whether they explain a symptom, and then with other contracts, to see whether a missing
+// declaration explains it.
 type Pass struct {
 	*Timeline
-	Context  context.Context
+	// Context stops porcupine's searches when it is done.
+	Context context.Context
+	// Contract is the contract that this pass assumes. It hides Timeline.Contract, the declared
+	// one.
 	Contract history.Contract
-	// Stalls are the times in which no client ran, and ServerStalls those in which the server answered nobody.
-	Stalls, ServerStalls []index.Span
+	// Stalls are the times in which this pass assumes that no client ran. They are disjoint and in
+	// order. The field hides Timeline.Stalls, the recorded stalls.
+	Stalls []index.Span
+	// ServerStalls are the times in which this pass assumes that the server answered nobody.
+	ServerStalls []index.Span
 
-	Tally    index.Tally
+	// Tally counts the cases that the rule has checked or exempted. A case is one chance for the
+	// rule to fail.
+	Tally index.Tally
+	// Symptoms has what the rule has reported.
 	Symptoms []verdict.Symptom
 
-	interruptions map[int][]interruption // by client
+	// interruptions caches the results of interruptionsOf, by client.
+	interruptions map[int][]interruption
 }
 
-// Strictly returns a pass that assumes the declared contract and no stalls.
+// Strictly returns a new pass that assumes the declared contract, and that nothing stalled.
 func (t *Timeline) Strictly(ctx context.Context) *Pass {
 	return &Pass{Timeline: t, Context: ctx, Contract: t.Contract, interruptions: map[int][]interruption{}}
 }
 
-// Tolerantly is like Strictly, but assumes the stalls that were recorded, and any further ones.
+// Tolerantly is like Strictly, but the pass assumes the recorded stalls of the host and the server.
+// It also assumes that the host stalled during the further spans.
 func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
 	p := t.Strictly(ctx)
 	for _, s := range t.Stalls {
 		further = append(further, index.Span(s))
 	}
-	p.Stalls, p.ServerStalls = Union(further), t.serverStalls
+	p.Stalls = Union(further)
+	p.ServerStalls = t.serverStalls
 	return p
 }
 
-// Union returns the instants of some spans as disjoint spans, in order.
+// Union merges the spans that overlap or touch, and returns the resulting spans in order.
 func Union(spans []index.Span) (union []index.Span) {
 	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b index.Span) int { return cmp.Compare(a.From, b.From) }) {
 		if last := len(union) - 1; last >= 0 && s.From <= union[last].To {
@@ -184,12 +241,14 @@ func Union(spans []index.Span) (union []index.Span) {
 	return union
 }
 
-// Running returns how much of the time between from and to is outside the stalls and some further gaps.
-// It is negative if to is before from.
+// Running returns for how long a client could run between from and to: the length of that interval
+// without the stalls of the host, and without the given gaps, such as the client's pauses. The
+// result is negative if to is before from.
 func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration {
-	left, all := to-from, p.Stalls
+	left := to - from
+	all := p.Stalls
 	if len(gaps) > 0 {
-		all = Union(slices.Concat(all, gaps))
+		all = Union(slices.Concat(all, gaps)) // so that no time is subtracted twice
 	}
 	for _, s := range all {
 		left -= max(0, min(s.To, to)-max(s.From, from))
@@ -197,19 +256,22 @@ func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration
 	return left
 }
 
-// Stalled reports whether the host stalled for longer than limit between two times, or the server at all.
+// Stalled reports whether, between from and to, the host stalled for longer than limit in total, or
+// the server stalled at all.
 func (p *Pass) Stalled(from, to, limit time.Duration) bool {
 	atServer := slices.ContainsFunc(p.ServerStalls, func(s index.Span) bool { return s.Overlaps(from, to) })
 	return atServer || to-from-p.Running(from, to) > limit
 }
 
-// Exceeds counts one case of a bound, and reports whether the running time between from and to is longer.
+// Exceeds reports whether the running time between from and to (see Running) is longer than bound.
+// It also counts the comparison as one checked case in p.Tally.
 func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...index.Span) bool {
 	p.Tally.Count(index.NotExempt)
 	return p.Running(from, to, gaps...) > bound
 }
 
-// Exempts counts one case if it is exempt, and reports whether it is.
+// Exempts returns exempt. If exempt is true, it also counts one case in p.Tally as exempt for the
+// reason why. A rule can thus test for an exemption and count it in one condition.
 func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	if exempt {
 		p.Tally.Count(why)
@@ -217,8 +279,11 @@ func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	return exempt
 }
 
-// Report records a symptom with the events that show it. Its Detail is the name of its client, followed by the formatted text.
+// Report adds s to p.Symptoms. events are the positions of the events that show the symptom, in any
+// order, and entries that are -1 are dropped. Report sets s.Detail to the name of s.Client followed
+// by the formatted text, so format should continue a sentence that begins like "c1 ".
 func (p *Pass) Report(s verdict.Symptom, events []int, format string, args ...any) {
-	s.Events, s.Detail = index.SortedUnique(events), fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
+	s.Events = index.SortedUnique(events)
+	s.Detail = fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
 	p.Symptoms = append(p.Symptoms, s)
 }
