@@ -8,15 +8,17 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Evidence counts the cases that a property's result is based on. A case is a grant, a call or a
-// response, depending on the property. docs/reference/evidence.md lists the units, the reasons for an
-// exemption, and the bound of each.
+// Evidence counts the cases that a property's result is based on. A case is one chance for the
+// property to fail: a grant, a call or a response, depending on the property. A case is exempt if
+// the history cannot show whether the lock was at fault, for example because a request got no
+// reply. docs/reference/evidence.md says what a case is for each property, and lists the reasons
+// for an exemption.
 type Evidence struct {
-	// Checked is the number of cases that could have violated the property, including those
-	// that did. A property is never OK if it is 0.
+	// Checked is the number of cases that could have violated the property, including the cases
+	// that did. linearizability.Check never reports a property as OK if Checked is 0.
 	Checked int `json:"checked"`
-	// Exempted is the number of cases that were wholly or partly exempt from the check, by
-	// reason. It is nil if there were none.
+	// Exempted maps each reason for an exemption, such as "stalled", to the number of cases that
+	// were wholly or partly exempt for that reason. It is nil if no case was exempt.
 	Exempted map[string]int `json:"exempted,omitempty"`
 }
 
@@ -29,7 +31,7 @@ func (e Evidence) Plus(o Evidence) Evidence {
 	return sum
 }
 
-// Exempt adds n cases that were exempt for a reason.
+// Exempt adds n cases that were exempt for the given reason. It does nothing unless n is positive.
 func (e *Evidence) Exempt(reason string, n int) {
 	if n <= 0 {
 		return

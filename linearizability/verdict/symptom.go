@@ -6,34 +6,48 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// Symptom is one way in which a history breaks a rule. docs/reference/checker.md specifies the rules.
+// A Symptom is one way in which a history breaks a rule. docs/reference/checker.md specifies the
+// rules.
 type Symptom struct {
-	Kind  SymptomKind `json:"kind"`
-	Grade Grade       `json:"grade"`
-	// Undecided reports that a stall of the host or the server may explain it.
+	// Kind says what went wrong.
+	Kind SymptomKind `json:"kind"`
+	// Grade says how grave the symptom is.
+	Grade Grade `json:"grade"`
+	// Undecided reports that the checker cannot tell whether the lock is at fault. Usually the
+	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
-	// Timing reports that a stall that went unnoticed could have caused it, so that it must be repeated.
+	// Timing reports that a stall which was not recorded could have caused the symptom. The symptom
+	// is believed only if it recurs when the probe is run again.
 	Timing bool `json:"timing,omitempty"`
-	// Property is the name of the property that it belongs to.
+	// Property is the name of the property under which the symptom is reported.
 	Property string `json:"property"`
-	// Detail describes it in one sentence, and Note in a few words, such as "two holders".
+	// Detail describes the symptom in one sentence.
 	Detail string `json:"detail"`
-	Note   string `json:"note"`
-	// Declare, if set, is the declaration that the lock lacks and with which this would be no violation.
+	// Note describes the symptom in a few words, such as "two holders".
+	Note string `json:"note"`
+	// Declare, if it is not zero, is a declaration that the lock has not made, and under which the
+	// symptom would not be a violation. For example, two threads of a client may both hold a lock
+	// that declares SharedByThreads.
 	Declare history.Contract `json:"declare,omitzero"`
-	// Lacks, in a limitation, names what the lock would need to avoid it, such as "a deadline".
+	// Lacks is set for a limitation. It names what the lock would need in order to avoid the
+	// symptom, such as "a deadline".
 	Lacks string `json:"lacks,omitempty"`
-	// Lock is the name of the lock, and Task the ID of the task, if it concerns one.
+	// Lock is the name of the lock that the symptom concerns, if any.
 	Lock string `json:"lock,omitempty"`
+	// Task is the ID of the task that the symptom concerns, if any.
 	Task string `json:"task,omitempty"`
-	// Client is the client that it showed at, and At the true time. Often that is the time of one of
-	// the client's events.
-	Client int           `json:"client"`
-	At     time.Duration `json:"at_ns"`
-	// Size is the length of an overlap, and Count how many there are. Both are optional.
-	Size  time.Duration `json:"size_ns,omitempty"`
-	Count int           `json:"count,omitempty"`
-	// Events are the indexes of the events that show it, in ascending order.
+	// Client is the index of the client at which the symptom showed.
+	Client int `json:"client"`
+	// At is when the symptom showed, since the start of the run. It is often, but not always, the
+	// time of an event of Client.
+	At time.Duration `json:"at_ns"`
+	// Size is for how long the holds overlapped, or 0 if the symptom is not an overlap.
+	Size time.Duration `json:"size_ns,omitempty"`
+	// Count is the number of grants in the history that violate mutual exclusion. It is 0 for the
+	// symptoms of other rules.
+	Count int `json:"count,omitempty"`
+	// Events has the indexes in the history of the events that show the symptom, in ascending
+	// order.
 	Events []int `json:"events,omitempty"`
 }
 
@@ -47,14 +61,18 @@ type Grade uint8
 const (
 	// GradeViolation means that the lock broke a rule, and nothing excuses that.
 	GradeViolation Grade = iota
-	// GradeWarning means that a brief fault had a cost, though nobody was misled.
+	// GradeWarning means that a brief fault caused a needless wait or the needless loss of a lease.
+	// No client was wrong about holding the lock.
 	GradeWarning
-	// GradeLimitation means that the declared contract or a fault of the server explains the symptom.
+	// GradeLimitation means that the declared kind of lock cannot prevent the symptom, or that a
+	// fault of the server explains it. For example, a lock without a deadline cannot stop a paused
+	// holder from overlapping the next holder.
 	GradeLimitation
 )
 
 var gradeNames = []string{"violation", "warning", "limitation"}
 
+// String returns "violation", "warning" or "limitation".
 func (g Grade) String() string { return gradeNames[g] }
 
 // MarshalText writes "violation", "warning" or "limitation".
@@ -63,14 +81,23 @@ func (g Grade) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
 // UnmarshalText reads what MarshalText writes.
 func (g *Grade) UnmarshalText(b []byte) error { return parseName(g, "grade", gradeNames, b) }
 
-// AsProperty returns what s means for its property, without the property's name, class and evidence.
+// AsProperty returns the result that s gives its property. An undecided symptom gives Unknown. Any
+// other symptom gives Violation, which is informational for a warning or a limitation, because
+// those do not fail a run. The caller must fill in the property's name, class and evidence.
 func (s Symptom) AsProperty() Property {
 	p := Property{
-		Verdict: Violation, Informational: s.Grade != GradeViolation, Detail: s.Detail,
-		Lock: s.Lock, At: int64(s.At), Count: s.Count, Size: int64(s.Size), Events: s.Events,
+		Verdict:       Violation,
+		Informational: s.Grade != GradeViolation,
+		Detail:        s.Detail,
+		Lock:          s.Lock,
+		At:            int64(s.At),
+		Count:         s.Count,
+		Size:          int64(s.Size),
+		Events:        s.Events,
 	}
 	if s.Undecided {
-		p.Verdict, p.Informational = Unknown, false
+		p.Verdict = Unknown
+		p.Informational = false
 	}
 	return p
 }

@@ -1,5 +1,13 @@
-// Package verdict defines the result of checking a history: a [Verdict], with a [Property] for each
-// guarantee and a [Symptom] for each way in which a probe went wrong. Package linearizability produces it.
+// Package verdict defines the result of checking a history. Package linearizability produces it.
+//
+// A [Verdict] has an overall [Status], and a [Property] with the result for each guarantee, such as
+// mutual exclusion. Each property has [Evidence], which says how often it had the chance to fail.
+// The verdict of a probe, which is a short script of calls and faults, also has a [Symptom] for
+// each way in which the probe broke a rule. Begin with [Verdict].
+//
+// docs/reference/checker.md specifies the rules, and docs/reference/properties.md lists the
+// properties. Times are true times: they count from the start of the run, and do not depend on any
+// client's clock.
 package verdict
 
 import (
@@ -9,7 +17,7 @@ import (
 )
 
 // Status is the result of a check. The zero value is Unknown, so that a missing result is never
-// ok.
+// mistaken for OK.
 type Status uint8
 
 // The statuses.
@@ -27,6 +35,7 @@ const (
 
 var statusNames = [...]string{"unknown", "ok", "violation", "n/a"}
 
+// String returns "ok", "violation", "unknown" or "n/a".
 func (s Status) String() string {
 	if int(s) < len(statusNames) {
 		return statusNames[s]
@@ -45,7 +54,8 @@ func (s Status) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText writes.
 func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
 
-// parseName sets *into to the position of name among names.
+// parseName sets *into to the position of name among names. If name is not among them, it returns
+// an error that calls the value what, as in `unknown status "x"`.
 func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
 	i := slices.Index(names, string(name))
 	if i < 0 {
@@ -71,12 +81,18 @@ type Class string
 
 // The classes.
 const (
-	Safety   Class = "safety"
-	Notice   Class = "notice"
+	// Safety is the class of the properties that protect the user's data, such as mutual exclusion.
+	Safety Class = "safety"
+	// Notice is the class of the properties about what a lock tells its clients, such as whether a
+	// lease is still valid.
+	Notice Class = "notice"
+	// Liveness is the class of the properties that require something to happen in time, such as a
+	// grant to a waiting client.
 	Liveness Class = "liveness"
 )
 
-// The names of the properties, in the order of Verdict.Properties.
+// The names of the properties, in the order of Verdict.Properties. docs/reference/properties.md
+// says what each property means, and which promise enables it.
 const (
 	MutualExclusion         = "mutual-exclusion"
 	LockLinearizability     = "lock-linearizability"
@@ -102,47 +118,61 @@ const (
 	LeaseRenewed            = "lease-renewed"
 )
 
-// RunsOnce is the name of the safety property of tasks. A history of tasks has only it and Progress.
+// RunsOnce is the name of the property that no task runs twice. It applies to replicas of a
+// scheduler or a queue that take turns at tasks. The verdict of such a history has only the
+// properties RunsOnce and Progress.
 const RunsOnce = "runs-once"
 
-// Property is the result for one property.
+// A Property is the result of checking one guarantee, such as mutual exclusion.
 type Property struct {
-	Name    string `json:"name"`
-	Class   Class  `json:"class,omitempty"`
+	// Name is one of the constants above, such as MutualExclusion.
+	Name string `json:"name"`
+	// Class is the category of the property.
+	Class Class `json:"class,omitempty"`
+	// Verdict says whether the property held.
 	Verdict Status `json:"verdict"`
 	// Informational means that the overall verdict does not depend on this property.
 	Informational bool `json:"informational,omitempty"`
 	// Detail explains the verdict in one sentence.
 	Detail string `json:"detail"`
+	// Evidence counts the cases that the result is based on.
 	Evidence
-	// Lock and At (true time in nanoseconds) locate the counterexample.
+	// Lock is the name of the lock in the counterexample. It and the following fields are zero if
+	// there is no counterexample.
 	Lock string `json:"lock,omitempty"`
-	At   int64  `json:"at,omitempty"`
-	// Count is the number of violations, if the checker counts them.
+	// At is the time of the counterexample, in nanoseconds since the start of the run.
+	At int64 `json:"at,omitempty"`
+	// Count is the number of violations, or 0 if the checker does not count them for this property.
 	Count int `json:"count,omitempty"`
-	// Size is the duration of the overlap, delay or stall in nanoseconds.
+	// Size is the duration of the overlap or the delay in the counterexample, in nanoseconds.
 	Size int64 `json:"size_ns,omitempty"`
 	// Events are the indexes of the counterexample's events in the history, in ascending order.
 	Events []int `json:"events,omitempty"`
 }
 
-// Verdict is the result for a history. See Conclude for how it follows from the properties.
+// A Verdict is the result of checking a history.
 type Verdict struct {
+	// Verdict is the overall result. See [Conclude] for how it follows from the properties.
 	Verdict Status `json:"verdict"`
-	// Malformed is the reason why the history could not be checked, if any.
+	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
-	// Vacuous is the reason why the verdict is Unknown although no property is.
+	// Vacuous, if not empty, is the reason why the run shows too little to pass, although nothing
+	// failed. For example, no safety property had the chance to fail, or a probe skipped a step.
+	// The verdict is then Unknown.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
-	// violation may not be a bug in the lock, unless it is one of Recovery.
+	// violation need not be a bug in the lock. A violation of Recovery still is, because that
+	// property is about recovering from such faults.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
-	// Properties always contains all properties, in the order of their constants.
+	// Properties has a result for every property, even if it does not apply, in the order of the
+	// constants that name them. A history of tasks has other properties: see [RunsOnce].
 	Properties []Property `json:"properties"`
-	// Symptoms are what went wrong in a probe, the gravest first.
+	// Symptoms lists what went wrong in a probe, the gravest symptom first. It is nil for other
+	// runs.
 	Symptoms []Symptom `json:"symptoms,omitempty"`
 }
 
-// Property returns the property with the given name.
+// Property returns the property with the given name, and whether v has such a property.
 func (v *Verdict) Property(name string) (Property, bool) {
 	for _, p := range v.Properties {
 		if p.Name == name {
@@ -152,17 +182,21 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Promised reports whether the lock promises the property. If it does and the verdict is
-// NotApplicable, the property was not checked.
+// Promised reports whether the lock promises the property. It tells the two meanings of
+// NotApplicable apart: if such a property is promised, the history gave no chance to check it.
 func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
 
-// Conclude returns the overall verdict for the properties of one history, or for the worst
-// results of many: the worst status among those that are not informational. If that would be OK
-// but no safety property is OK, the verdict is Unknown and vacuous gives the reason.
+// Conclude returns the overall verdict for a list of properties, which are the results of one
+// history or the worst results of many histories. The verdict is the worst status among the
+// properties that are not informational.
+//
+// A run that tested no safety property must not pass. So if the verdict would be OK but no safety
+// property is OK, the verdict is Unknown, and vacuous gives the reason.
 func Conclude(properties []Property) (verdict Status, vacuous string) {
-	verdict, safe := OK, false
+	verdict = OK
+	safe := false // whether some safety property is OK
 	for i := range properties {
 		if p := &properties[i]; !p.Informational {
 			verdict = Worst(verdict, p.Verdict)
@@ -175,9 +209,12 @@ func Conclude(properties []Property) (verdict Status, vacuous string) {
 	return verdict, ""
 }
 
-// Decisive returns the property that best explains a verdict: the first with that status that is
-// not informational. A violation of Recovery comes before all others, because the store may have
-// caused those.
+// Decisive returns the property that best explains the overall verdict: the first property that has
+// that status and is not informational. It returns false if there is no such property.
+//
+// A violation of Recovery is preferred to all other violations. Recovery is checked only after the
+// store has lost a write or the record was changed from outside, and that fault may have caused the
+// other violations without a bug in the lock.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
