@@ -17,8 +17,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Check checks h against the default invariants and the promises in p. Properties that are undecided when
-// ctx is done are Unknown, and so are all if h is malformed. A history of tasks has rules and properties of its own.
+// Check checks the history h against the default invariants and against the promises in p.
+//
+// If h is malformed or p is invalid, every property is Unknown. If ctx is done before the check has
+// finished, the properties that have not been decided are Unknown.
+//
+// If the clients are replicas of a scheduler or a queue that take turns at tasks, the history is
+// checked against the rules of docs/reference/tasks.md instead, and the verdict has only their
+// properties.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
@@ -27,21 +33,31 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
 		return v
 	}
+	// First check what the lock promises. A property that is skipped keeps the zero status, which
+	// is Unknown.
 	for _, def := range promises.Properties {
 		property := verdict.Property{Detail: "not checked: the checker was stopped"}
 		switch {
 		case err != nil:
-			v.Malformed, property.Detail = err.Error(), "malformed history: "+err.Error()
+			v.Malformed = err.Error()
+			property.Detail = "malformed history: " + err.Error()
 		case ctx.Err() != nil:
 		case def.Name == verdict.MutualExclusion, def.Name == verdict.Progress && t.IsProbe():
-			property = verdict.Property{Verdict: verdict.NotApplicable} // a default invariant decides it
+			// The default invariants decide this property, in conclude.
+			property = verdict.Property{Verdict: verdict.NotApplicable}
 		default:
 			property = checkPromise(ctx, t, def.Name)
 		}
-		property.Name, property.Class = def.Name, def.Class
-		property.Informational = def.Name == verdict.ProtectedEffectUnfenced || def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
+		property.Name = def.Name
+		property.Class = def.Class
+		// Two results do not affect the overall verdict. No lease can keep a paused holder away
+		// from a resource that ignores tokens, and a lock that promises FencedOnly admits that its
+		// holders may overlap.
+		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
+			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
 		v.Properties = append(v.Properties, property)
 	}
+	// Then apply the default invariants, and derive the overall verdict.
 	if err == nil {
 		conclude(ctx, &v, t, slices.Concat(safety.Rules(), liveness.Rules()))
 	}
@@ -49,7 +65,8 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 }
 
 // CheckExclusion is like [Check], but checks only mutual exclusion, which takes little time for any
-// history. The verdict is Unknown if h is malformed, and OK even if Evidence.Checked is 0.
+// history. The result is Unknown if h is malformed. Unlike Check, it reports OK even if no client
+// ever contended for the lock, in which case the result's Evidence.Checked is 0.
 func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 	v := verdict.Verdict{Properties: []verdict.Property{{Name: verdict.MutualExclusion, Class: verdict.Safety}}}
 	t, err := load(p, h)
@@ -58,27 +75,28 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 		return v.Properties[0]
 	}
 	v.Properties[0].Verdict = verdict.OK
-	applyRules(context.Background(), &v, t, []timeline.Rule{{Property: verdict.MutualExclusion, Check: safety.MutualExclusion, AnyRun: true}})
+	rule := timeline.Rule{Property: verdict.MutualExclusion, Check: safety.MutualExclusion, AnyRun: true}
+	applyRules(context.Background(), &v, t, []timeline.Rule{rule})
 	return v.Properties[0]
 }
 
-// Validate returns an error if h is malformed. Only valid histories are checked, because a
-// malformed one would look like a broken lock. In a valid history:
+// Validate returns an error if h is malformed. [Check] refuses a malformed history, because a
+// mistake in the recording would look like a bug in the lock. In a valid history:
 //
 //   - Times never decrease, and each phase is allowed for its operation.
 //   - Each ok, fail and info follows its invoke. A process has at most one open acquire per lock,
 //     and one open renew and release per grant. It does not release a lock while it has an open
 //     acquire of that lock.
-//   - Grant numbers are unique. An event that refers to a grant comes after it, and has the same
-//     client and lock.
-//   - A process belongs to one client. It invokes no acquire after an acquire or release that
-//     ended with info. After a crash it has no events, except for resource accesses that were in
-//     flight.
+//   - Grant numbers are unique. An event that refers to a grant comes after that grant, and has the
+//     same client and lock.
+//   - A process belongs to one client. It invokes no acquire after an acquire or release that ended
+//     with info. After a crash it has no events, except for resource accesses that were in flight.
 func Validate(h history.Events) error {
 	_, err := index.New(&history.Params{}, h)
 	return err
 }
 
+// load validates p and h, and returns the timeline that the rules read.
 func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("params: %w", err)
@@ -86,6 +104,8 @@ func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if len(h) > math.MaxInt32 {
 		return nil, errors.New("too many events")
 	}
+	// Build the index without the stalls, so that they extend no deadline in the first check. The
+	// timeline keeps them for a second check, which is made only if the first does not pass.
 	strict := p
 	strict.Stalls = nil
 	x, err := index.New(&strict, h)

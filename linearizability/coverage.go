@@ -10,64 +10,87 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// Coverage counts what a history exercised, so that an uneventful run is not mistaken for a
-// passing one.
+// Coverage counts what happened in a history, so that an uneventful run is not mistaken for
+// evidence that the lock works. It also has the latencies that the history shows.
 type Coverage struct {
-	// Acquires counts acquire calls, Grants those that succeeded, and Failed those that
-	// definitely failed.
+	// Acquires counts the acquire calls.
 	Acquires int `json:"acquires"`
-	Grants   int `json:"grants"`
-	Failed   int `json:"failed"`
-	// Contended counts acquires invoked while another client held the lock.
+	// Grants counts the acquires that succeeded.
+	Grants int `json:"grants"`
+	// Failed counts the acquires that definitely failed.
+	Failed int `json:"failed"`
+	// Contended counts the acquires that were invoked while the lock was held. For a semaphore, it
+	// must have had at least as many holders as permits.
 	Contended int `json:"contended"`
-	Renews    int `json:"renews"`
-	Releases  int `json:"releases"`
-	// Expired counts leases that ended by their holder's clock, Lost those reported lost.
+	// Renews counts the renewal calls.
+	Renews int `json:"renews"`
+	// Releases counts the release calls.
+	Releases int `json:"releases"`
+	// Expired counts the leases that expired by their holder's clock.
 	Expired int `json:"expired"`
-	Lost    int `json:"lost"`
-	// Takeovers counts grants whose previous grant was not definitely released, Handoffs
-	// those whose previous grant was released while the new holder was waiting.
+	// Lost counts the leases that the lock reported as lost.
+	Lost int `json:"lost"`
+	// Takeovers counts the grants whose previous grant was not definitely released.
 	Takeovers int `json:"takeovers"`
-	Handoffs  int `json:"handoffs"`
+	// Handoffs counts the grants whose previous grant was released while the new holder was
+	// waiting. It is not counted for a semaphore.
+	Handoffs int `json:"handoffs"`
 	// Indefinite counts acquires, renewals and releases with an unknown outcome.
 	Indefinite int `json:"indefinite"`
-	Crashes    int `json:"crashes"`
-	// Accesses counts accesses to the resource, Rejected those rejected for a stale token.
+	// Crashes counts the crashes of clients.
+	Crashes int `json:"crashes"`
+	// Accesses counts the reads and writes of the resource that the lock protects.
 	Accesses int `json:"accesses"`
+	// Rejected counts the accesses that the resource rejected because of a stale fencing token.
 	Rejected int `json:"rejected"`
-	// Faults counts the faults that began, by effect. It is nil if there was none.
+	// Faults counts the faults that began, by effect. It is nil if there were no faults.
 	Faults map[fault.Effect]int `json:"faults,omitempty"`
 
-	// Uncontended and ContendedWait are the latencies of successful acquires. An uncontended one
-	// found no holder and no waiter, but may have been delayed by faults or by a dead holder's
-	// record.
+	// Uncontended has the latencies of the successful acquires that found no holder and no other
+	// acquire in progress. Such an acquire may still have been delayed by a fault, or by the record
+	// of a holder that had crashed.
 	Uncontended []time.Duration `json:"-"`
-	// Calm is the subset of Uncontended invoked after all faults had healed.
-	Calm          []time.Duration `json:"-"`
+	// Calm has the latencies in Uncontended of the acquires that were invoked after all faults had
+	// healed.
+	Calm []time.Duration `json:"-"`
+	// ContendedWait has the latencies of the successful acquires that found a holder or another
+	// acquire in progress.
 	ContendedWait []time.Duration `json:"-"`
-	// Failover lists the times from the last sign of life of an unreleased grant (its holder's
-	// crash, else its last renewal, else the grant itself) to the next conflicting grant to
-	// another client.
+	// Failover has the times that other clients needed to take over a grant that was never
+	// released. Each time is measured from the holder's last sign of life to the next conflicting
+	// grant. The last sign of life is the holder's crash, or else its last renewal, or else the
+	// grant itself.
 	Failover []time.Duration `json:"-"`
-	// Handoff lists the times from a release to the next grant, if that client was already
+	// Handoff has the times from a release to the next grant, if the next holder was already
 	// waiting.
 	Handoff []time.Duration `json:"-"`
 }
 
-// CoverageOf returns the coverage of h. Of a malformed history it has only the counts that need no order.
+// CoverageOf returns the coverage of h. If h is malformed, the plain counts of events still cover
+// all of h, but contention, takeovers, hand-offs and latencies cover only the events before the
+// first invalid event.
 func CoverageOf(p history.Params, h history.Events) Coverage {
-	x, _ := index.New(&p, h) // Check reports the error. The events before it still count.
+	x, _ := index.New(&p, h) // Check reports the error, and the partial index is enough here
+
+	// n counts the events by operation and phase.
 	var n [history.OpSkip + 1][history.Info + 1]int
 	for i := range h {
 		if e := &h[i]; int(e.Op) < len(n) && e.Phase <= history.Info {
 			n[e.Op][e.Phase]++
 		}
 	}
-	acquire, renew, release := n[history.OpAcquire], n[history.OpRenew], n[history.OpRelease]
+	acquire := n[history.OpAcquire]
+	renew := n[history.OpRenew]
+	release := n[history.OpRelease]
 	v := Coverage{
-		Acquires: acquire[history.Invoke], Grants: acquire[history.OK], Failed: acquire[history.Fail],
-		Renews: renew[history.Invoke], Releases: release[history.Invoke],
-		Expired: n[history.OpExpire][history.Info], Lost: n[history.OpLost][history.Info], Crashes: n[history.OpCrash][history.Info],
+		Acquires:   acquire[history.Invoke],
+		Grants:     acquire[history.OK],
+		Failed:     acquire[history.Fail],
+		Renews:     renew[history.Invoke],
+		Releases:   release[history.Invoke],
+		Expired:    n[history.OpExpire][history.Info],
+		Lost:       n[history.OpLost][history.Info],
+		Crashes:    n[history.OpCrash][history.Info],
 		Indefinite: acquire[history.Info] + renew[history.Info] + release[history.Info],
 		Rejected:   n[history.OpRead][history.Fail] + n[history.OpWrite][history.Fail],
 	}
@@ -88,6 +111,7 @@ func CoverageOf(p history.Params, h history.Events) Coverage {
 	return v
 }
 
+// addFaults counts n more faults with the effect e.
 func (v *Coverage) addFaults(e fault.Effect, n int) {
 	if v.Faults == nil {
 		v.Faults = map[fault.Effect]int{}
@@ -95,21 +119,27 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 	v.Faults[e] += n
 }
 
-// addWaits measures the acquires of a lock.
+// addWaits counts the contended acquires of a lock, and records the latencies of its successful
+// acquires.
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	contended := map[*index.Call]bool{}
-	var holds, acquires []int // the events that end those in progress
-	later := l.Holds
+	// Visit the acquires in the order of their invokes, and track the holds and the other acquires
+	// that are in progress at each invoke. Each is represented by the position of the event that
+	// ends it, or by -1 if it never ends.
+	var holds, acquires []int
+	later := l.Holds // the holds that have not begun yet
 	for _, k := range l.Acquires {
 		for ; len(later) > 0 && later[0].Began < k.Began; later = later[1:] {
 			holds = append(holds, later[0].Ended)
 		}
 		over := func(ended int) bool { return ended >= 0 && ended < k.Began }
-		holds, acquires = slices.DeleteFunc(holds, over), slices.DeleteFunc(acquires, over)
+		holds = slices.DeleteFunc(holds, over)
+		acquires = slices.DeleteFunc(acquires, over)
 		if len(holds) >= max(1, p.Promises.Holders) {
 			v.Contended++
 		}
-		contended[k], acquires = len(holds)+len(acquires) > 0, append(acquires, k.Ended)
+		contended[k] = len(holds)+len(acquires) > 0
+		acquires = append(acquires, k.Ended)
 	}
 	for _, g := range l.Grants {
 		wait := g.Acquire.To - g.Acquire.From
@@ -124,7 +154,8 @@ func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	}
 }
 
-// addTransitions measures how a lock passed from each grant to the next, unless both are readers.
+// addTransitions records how a lock with one permit passed from each grant to the next. Two shared
+// grants in a row are no transition, because the second does not have to wait for the first.
 func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 	for i, g := range l.Grants {
 		if i > 0 && l.Grants[i-1].Mode.Excludes(g.Mode) {
@@ -133,10 +164,11 @@ func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 	}
 }
 
-// permitTakeovers counts the grants of a semaphore made while none of its permits had been
-// released. Each replaces the holder whose hold ended first.
+// permitTakeovers counts the takeovers of a semaphore: the exclusive grants that were made while
+// every permit belonged to a grant that had not been released. The history does not say whose
+// permit was taken over, so the grant whose hold ended first is assumed to be the one replaced.
 func permitTakeovers(l *index.Lock, permits int) int {
-	var held []*index.Grant
+	var held []*index.Grant // the grants that have a permit
 	n := 0
 	for _, g := range l.Grants {
 		if g.Mode == history.Shared {
@@ -153,9 +185,12 @@ func permitTakeovers(l *index.Lock, permits int) int {
 	return n
 }
 
-// addTransition measures the transition from one grant to the next.
+// addTransition records how the lock passed from one grant to the next. If the earlier grant was
+// released in time and the next holder was already waiting, the transition is a hand-off. If the
+// earlier grant was not definitely released by then, the transition is a takeover.
 func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
-	// Some locks report every release as a success, even that of a lease that was lost.
+	// Some locks report every release as a success, even the release of a lease that was lost. Such
+	// a release did not free the lock.
 	lost := before.Lost <= before.Release.From && p.Release == history.ReleaseProvesNothing
 	if before.Release.Succeeded() && before.Release.From <= next.Acquire.To && !lost {
 		if next.Acquire.From <= before.Release.From {
@@ -165,19 +200,22 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 		return
 	}
 	v.Takeovers++
-	served := before.Acquire.To // not its invoke, which may be much earlier
+	// served is the last sign of life of the previous holder. For the grant itself that is the
+	// return of the acquire, because the invoke may be much earlier.
+	served := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
 		served = k.From
 	}
 	if before.Crash != index.Never {
 		served = before.Crash
 	}
+	// It is a failover only if another client took over and the holder never tried to release.
 	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
 		v.Failover = append(v.Failover, next.Acquire.To-served)
 	}
 }
 
-// Add adds the coverage of another history.
+// Add adds o, the coverage of another history, to v.
 func (v *Coverage) Add(o Coverage) {
 	v.Acquires += o.Acquires
 	v.Grants += o.Grants

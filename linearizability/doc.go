@@ -1,19 +1,29 @@
-// Package linearizability checks the history of a set of locks. [Check] returns a [verdict.Verdict] for it, and
-// package history defines the events and their file format.
+// Package linearizability checks the recorded history of a set of locks. [Check] takes the history
+// and returns a [verdict.Verdict]. Package history defines the events and their file format.
 //
-// Every lock is checked against the default invariants, which docs/reference/checker.md specifies on one page,
-// and against what it promises beyond them (see [history.Promises]). Each part can be read on its own:
+// Every lock is checked against the default invariants, such as mutual exclusion, which
+// docs/reference/checker.md specifies on one page. A lock is also checked against the further
+// guarantees that it promises (see [history.Promises]). The verdict has a result for each property,
+// which is one named guarantee. The history is either that of a probe, which is a short script of
+// calls with up to two faults, or that of a longer random run. The verdict of a probe also lists
+// symptoms, each of which is one way in which the history broke a rule.
 //
-//	model              the sequential models of a lock, for porcupine
+// An ok applies to this history only, and requires that the property could have failed: see
+// [verdict.Evidence]. Unknown never counts as ok. It means that the history cannot decide the
+// property, or that the search for a linearization gave up. That search is done by porcupine
+// (github.com/anishathalye/porcupine). It is limited by a number of steps instead of a time, so the
+// verdict is the same on every machine.
+//
+// To read the code, begin with [Check]. This package only runs the rules, and allows for stalls,
+// which are times in which the host or the server did not run. The other parts can each be read on
+// their own:
+//
+//	internal/index     validates a history, and arranges it as calls, grants and holds
+//	internal/timeline  adds the faults and stalls, and what they excuse
+//	internal/model     the sequential models of a lock, for porcupine
 //	internal/safety    rules 1 to 3: mutual exclusion, loss notification and lease retention
 //	internal/liveness  rules 4 and 5: progress and termination
-//	internal/tasks     the rules for schedulers and queues, in place of those five
-//	internal/promises  the further properties, such as fairness, most of which only the reference lock promises
+//	internal/tasks     the rules for schedulers and queues, which replace those five
+//	internal/promises  the further properties that a lock may promise, such as fairness
 //	verdict            the result
-//
-// This package runs them, and applies the tolerance for stalls of the host.
-//
-// An ok applies to this history only, and requires that the property could have failed: see [verdict.Evidence].
-// Unknown is never ok. It means that the history cannot decide the property, or that porcupine gave up. Its
-// search is bounded in steps, not in time, so the verdict is the same on every machine.
 package linearizability

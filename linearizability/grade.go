@@ -1,5 +1,10 @@
 package linearizability
 
+// This file applies the rules and turns their symptoms into a verdict. A rule is first applied
+// strictly, as if the host had never stalled. For each symptom that it reports, the rule may then
+// be applied again under other assumptions: with the stalls (see tolerate), and with a declaration
+// that the lock has not made (see missingDeclaration).
+
 import (
 	"cmp"
 	"context"
@@ -17,35 +22,42 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// conclude completes a verdict that has the results for the lock's promises.
+// conclude completes v, whose properties already have the results for the lock's promises. It
+// applies the rules of the default invariants, and sets the overall verdict.
 func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
-	doubt := ""
+	doubt := "" // why a safety property of a probe is undecided, if one is
 	if t.IsProbe() {
 		doubt = adoptPromises(v, t)
 	}
 	if ctx.Err() == nil {
 		applyRules(ctx, v, t, rules)
 	}
+	// Make each result agree with its evidence. A violation is itself a checked case, and a
+	// property is OK only if at least one case could have violated it.
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Verdict == verdict.Violation:
 			p.Checked = max(p.Checked, 1)
 		case p.Verdict == verdict.OK && p.Checked == 0:
-			p.Verdict, p.Detail = verdict.NotApplicable, unexercised
+			p.Verdict = verdict.NotApplicable
+			p.Detail = unexercised
 			if len(p.Exempted) > 0 {
 				p.Detail += ", apart from exempt cases"
 			}
 		}
 	}
 	v.Verdict, v.Vacuous = verdict.Conclude(v.Properties)
+	// Only the verdict of a probe lists symptoms. For other runs, the properties describe them.
 	if !t.IsProbe() {
 		v.Symptoms = nil
 		return
 	}
-	// A probe is one of many, so it need not put a safety property to the test.
+	// Conclude returns Unknown if no safety property had a chance to fail. That is acceptable for a
+	// probe, because each probe is only one of many.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
+	// But a probe must not pass if it left a safety property undecided or skipped a step.
 	if v.Verdict != verdict.Violation {
 		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms))
 	}
@@ -54,10 +66,13 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 	}
 }
 
+// unexercised is the Detail of a property that had no chance to fail in the history.
 const unexercised = "nothing happened that could have violated it"
 
-// adoptPromises turns the broken promises of a probe into symptoms. It clears the results that a probe is too short to
-// decide, and returns why a safety property is undecided, if one is.
+// adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
+// a symptom, and so does each promise that was broken unless a stall explains it. If a safety
+// property is undecided for another reason, adoptPromises returns its name and that reason.
+// Otherwise it returns "".
 func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
@@ -65,18 +80,32 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 		case p.Verdict == verdict.Violation, p.Verdict == verdict.Unknown && strings.HasSuffix(p.Detail, butStalled):
 			v.Symptoms = append(v.Symptoms, asSymptom(p, t))
 		case p.Verdict == verdict.Unknown && p.Class != verdict.Safety:
+			// A probe is often too short to decide such a property, which is no reason to doubt the
+			// probe.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			doubt, p.Informational = p.Name+": "+p.Detail, true
+			// The caller makes the verdict Unknown because of doubt, so the property itself need
+			// not count.
+			doubt = p.Name + ": " + p.Detail
+			p.Informational = true
 		}
 	}
 	return doubt
 }
 
+// asSymptom returns the symptom for the broken promise p. The symptom is attributed to the client
+// of the last event in the counterexample.
 func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	s := verdict.Symptom{
-		Kind: verdict.SymptomKind(p.Name), Property: p.Name, Undecided: p.Verdict == verdict.Unknown, Timing: p.Class != verdict.Safety,
-		Detail: p.Detail, Note: "violates " + p.Name, Lock: p.Lock, At: time.Duration(p.At), Events: p.Events,
+		Kind:      verdict.SymptomKind(p.Name),
+		Property:  p.Name,
+		Undecided: p.Verdict == verdict.Unknown,
+		Timing:    p.Class != verdict.Safety,
+		Detail:    p.Detail,
+		Note:      "violates " + p.Name,
+		Lock:      p.Lock,
+		At:        time.Duration(p.At),
+		Events:    p.Events,
 	}
 	if len(p.Events) > 0 {
 		s.Client = t.Index.Events[p.Events[len(p.Events)-1]].Client
@@ -84,33 +113,45 @@ func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	return s
 }
 
-// applyRules adds the symptoms of the default invariants to v, and makes its properties agree with them.
+// applyRules applies the rules of the default invariants to t. It adds their symptoms to v, the
+// gravest first, and updates the properties of v to match.
 func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
 	for _, rule := range rules {
 		if !rule.AnyRun && !t.IsProbe() {
 			continue
 		}
-		strict, property := t.Strictly(ctx), find(v, rule.Property)
+		strict := t.Strictly(ctx)
+		property := find(v, rule.Property)
 		for _, s := range firstOfEachKind(apply(rule, strict)) {
 			s = tolerate(ctx, t, rule, s)
 			if s.Violates() {
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}
-			if t.Strict {
+			if t.Strict { // the user has asked for warnings and limitations to fail the run
 				s.Grade = verdict.GradeViolation
 			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
+		// Record the cases that the rule has checked, and mark its property OK where the rule
+		// decides that. If the rule reported a symptom, show overrides this result below.
 		property.Evidence = property.Plus(strict.Tally.Evidence())
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.IsApplication():
-			property.Verdict, property.Detail = verdict.OK, withinPermits(t.Permits())+" in "+humanize.Counted(len(t.Index.Grants), "grant")
+			property.Verdict = verdict.OK
+			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
 		case property.Verdict == verdict.NotApplicable && !rule.AnyRun && property.Checked > 0:
-			property.Verdict, property.Detail = verdict.OK, "the default invariants hold"
+			property.Verdict = verdict.OK
+			property.Detail = "the default invariants hold"
 		}
 	}
-	slices.SortStableFunc(v.Symptoms, func(a, b verdict.Symptom) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At)) })
+
+	// Sort the symptoms, the gravest first, and drop those that several rules have reported.
+	slices.SortStableFunc(v.Symptoms, func(a, b verdict.Symptom) int {
+		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
+	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
+	// Go backward, so that in a probe the gravest symptom of each property is the last to set its
+	// result.
 	for i, s := range slices.Backward(v.Symptoms) {
 		if t.IsProbe() {
 			v.Symptoms[i].Events = t.Cite(s)
@@ -119,6 +160,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 	}
 }
 
+// withinPermits returns the words which say that a lock with this many permits kept mutual
+// exclusion.
 func withinPermits(permits int) string {
 	if permits == 1 {
 		return "no overlap"
@@ -126,7 +169,7 @@ func withinPermits(permits int) string {
 	return fmt.Sprintf("never more than %d holders", permits)
 }
 
-// apply returns the symptoms of a rule in a pass, the earliest first.
+// apply applies a rule in the pass p, and returns the symptoms that it reports, the earliest first.
 func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 	rule.Check(p)
 	for i := range p.Symptoms {
@@ -136,9 +179,11 @@ func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 	return p.Symptoms
 }
 
-// alike reports whether two symptoms have the same kind and grade.
+// alike reports whether two symptoms have the same kind, and are equally grave.
 func alike(a, b verdict.Symptom) bool { return a.Kind == b.Kind && rank(a) == rank(b) }
 
+// firstOfEachKind keeps only the first symptom of each kind and gravity (see alike), and preserves
+// their order.
 func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	for _, s := range all {
 		if !slices.ContainsFunc(first, func(known verdict.Symptom) bool { return alike(known, s) }) {
@@ -148,10 +193,14 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	return first
 }
 
-// butStalled ends the description of a symptom that a stall may explain.
+// butStalled is appended to the Detail of a symptom or a property that a recorded stall may
+// explain.
 const butStalled = ", but the host or the server stalled"
 
-// checkPromise returns the result for a promise, and allows for stalls as tolerate does.
+// checkPromise returns the result for the property with the given name, according to the lock's
+// promises. If the property does not pass and the host stalled, it is checked again with the stalls
+// counted as time in which nobody ran. A violation that then disappears is Unknown instead of OK,
+// because the history cannot show whether the lock would have kept its promise without the stall.
 func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdict.Property {
 	strict := promises.Check(t.Strictly(ctx), name)
 	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
@@ -159,14 +208,21 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	}
 	tolerant := promises.Check(t.WithStalls().Tolerantly(ctx), name)
 	if strict.Verdict == verdict.Violation && tolerant.Verdict != verdict.Violation {
-		strict.Verdict, strict.Detail, strict.Evidence = verdict.Unknown, strict.Detail+butStalled, tolerant.Evidence
+		strict.Verdict = verdict.Unknown
+		strict.Detail += butStalled
+		strict.Evidence = tolerant.Evidence
 		return strict
 	}
 	return tolerant
 }
 
-// tolerate allows for stalls of the host and the server: a symptom that vanishes when the recorded stalls count as time in which
-// nobody ran is undecided. If a stall of one lease that went unnoticed would make it vanish, it must be repeated.
+// tolerate returns the symptom s of a probe, adjusted for stalls of the host and the server. It
+// applies the rule again, with the recorded stalls counted as time in which nobody ran. If the
+// symptom then disappears, tolerate marks it Undecided. If a stall that was not recorded could
+// explain the symptom, tolerate sets Timing, so that the symptom must recur before it is believed.
+//
+// Limitations, symptoms that are already undecided, and the symptoms of other runs are returned
+// unchanged.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
@@ -174,18 +230,27 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	remaining := apply(rule, t.Tolerantly(ctx))
 	i := slices.IndexFunc(remaining, func(o verdict.Symptom) bool { return alike(o, s) })
 	if i < 0 {
-		s.Undecided, s.Timing = true, true
+		s.Undecided = true
+		s.Timing = true
 		s.Detail += butStalled
 		return s
 	}
+	// The symptom remains in spite of the recorded stalls. See whether it would also remain if the
+	// host had stalled, unnoticed, for about one lease just before the symptom.
 	s = remaining[i]
 	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
 	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
 	return s
 }
 
-// missingDeclaration returns the declaration that the lock lacks and with which a violation would be none, or
-// the zero Contract. Of the kinds of leases it tries the one that was measured.
+// missingDeclaration looks for a declaration that the lock has not made, and under which the rule
+// would not report the violation s. Reports offer it as a hint, because the lock may be working as
+// designed. missingDeclaration returns the zero Contract if there is no such declaration, and
+// always for an application.
+//
+// It tries two declarations: that the threads of a client share the lock, and the kind of lease
+// that the measurements suggest. The first is not tried for a lock that promises NoRetake, because
+// that promise contradicts it.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
@@ -196,7 +261,11 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	}
 	for _, c := range candidates {
 		p := t.Strictly(ctx)
-		p.Contract = history.Contract{Lease: cmp.Or(c.Lease, t.Contract.Lease), SharedByThreads: c.SharedByThreads || t.Contract.SharedByThreads}
+		// Add the candidate to what the lock has declared.
+		p.Contract = history.Contract{
+			Lease:           cmp.Or(c.Lease, t.Contract.Lease),
+			SharedByThreads: c.SharedByThreads || t.Contract.SharedByThreads,
+		}
 		if !t.IsApplication() && !slices.ContainsFunc(apply(rule, p), func(o verdict.Symptom) bool { return alike(o, s) }) {
 			return c
 		}
@@ -204,17 +273,24 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	return history.Contract{}
 }
 
-// show makes a symptom the result of its property. Outside of probes, which list their symptoms, a broken promise keeps its
-// own description, and the property says what an excuse or a missing declaration is.
+// show makes the symptom s the result of its property p. In a probe it always does so. The verdicts
+// of other runs list no symptoms, so there the property must also carry what only the symptom would
+// say: the reason for a limitation, or the hint at a missing declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := s.AsProperty()
-	shown.Name, shown.Class, shown.Evidence = p.Name, p.Class, p.Evidence
+	shown.Name = p.Name
+	shown.Class = p.Class
+	shown.Evidence = p.Evidence
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
+		// Show the symptom as it is. A lock that promises FencedOnly has its overlaps reported,
+		// although they do not affect the verdict.
 	case p.Verdict == verdict.Violation && !p.Informational:
+		// The property is already violated, and keeps that description.
 		return
 	case s.Grade == verdict.GradeLimitation:
+		// A limitation changes only the description, and not the status.
 		p.Detail = "a limitation, since the lock lacks " + s.Lacks + ": " + s.Detail
 		return
 	case s.Declare.SharedByThreads:
@@ -223,11 +299,14 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	*p = shown
 }
 
+// find returns a pointer to the property of v with the given name. The property must exist.
 func find(v *verdict.Verdict, name string) *verdict.Property {
 	return &v.Properties[slices.IndexFunc(v.Properties, func(p verdict.Property) bool { return p.Name == name })]
 }
 
-// skipped returns why the script could not test what it was meant to, unless it stopped at a symptom.
+// skipped returns the reason why the script of a probe skipped a step, or "" if it skipped none. A
+// skip is ignored if the lock was then found to be stuck, or a replica to take no tasks, because
+// that symptom is why the script could not continue.
 func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	for _, e := range t.Index.Events {
 		explains := func(s verdict.Symptom) bool {
@@ -240,11 +319,19 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	return ""
 }
 
-// rank orders symptoms: violations, then those that are undecided, warnings and limitations. Two holders are
-// the gravest, and requests that continue or a lost task tend to accompany another symptom.
+// rank returns a number by which symptoms are sorted, the gravest first. Violations come first,
+// then undecided symptoms, then warnings, and then limitations.
 func rank(s verdict.Symptom) int {
+	// Within each of those groups, the kind shifts the rank by at most 1, so the steps of 3 and 6
+	// below keep the groups apart.
 	rank := map[verdict.SymptomKind]int{
-		verdict.TwoHolders: -1, verdict.LateWork: -1, verdict.RequestsContinue: 1, verdict.ToldLate: 1, verdict.TaskLost: 1,
+		// A breach of mutual exclusion is the gravest symptom.
+		verdict.TwoHolders: -1,
+		verdict.LateWork:   -1,
+		// These tend to accompany another symptom that says more about the cause.
+		verdict.RequestsContinue: 1,
+		verdict.ToldLate:         1,
+		verdict.TaskLost:         1,
 	}[s.Kind]
 	if s.Undecided {
 		return rank + 3

@@ -14,10 +14,18 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// Visualize writes porcupine's visualization of one lock as a self-contained HTML page. It shows the holds around
-// the gravest conflict: a violation of mutual exclusion, else an overlap that has an excuse, else responses that
-// are not linearizable. Without one it shows the first holds. For an application, lock is ignored.
-// It returns an error if h is malformed or has no hold of that lock, or if writing fails.
+// Visualize writes porcupine's visualization of the named lock to w, as a self-contained HTML page.
+// The page shows the holds around the gravest conflict in the history. In order of gravity, a
+// conflict is:
+//
+//   - a violation of mutual exclusion;
+//   - an overlap that has an excuse, such as a lease that expired during a pause;
+//   - a set of responses that no sequential lock could have given.
+//
+// If there is no conflict, the page shows the first holds. If the clients are replicas of an
+// application, lock is ignored, because an application is treated as having a single lock.
+//
+// Visualize returns an error if h is malformed, if h has no hold of that lock, or if writing fails.
 func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
 	t, err := load(p, h)
 	if err != nil {
@@ -35,6 +43,8 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
+	// A question asks whether some holds are linearizable for a model. The questions are listed in
+	// the order of gravity, and the first that finds a conflict is shown.
 	type question struct {
 		model model.Model
 		holds []*model.Hold
@@ -46,7 +56,8 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 		questions = append(questions, question{m, holds})
 	}
 	for _, q := range questions {
-		if conflict, _ := model.Conflict(pass.Context, q.model, q.holds); conflict != nil { // without an answer there is none to show
+		// The error is ignored, because a search that gave up has no conflict to show.
+		if conflict, _ := model.Conflict(pass.Context, q.model, q.holds); conflict != nil {
 			return model.Visualize(w, q.model, q.holds, conflict, t.End)
 		}
 	}
