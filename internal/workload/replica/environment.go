@@ -1,5 +1,10 @@
 package replica
 
+// This file tells a command where its server is. A replica, the set-up command and the load learn
+// that in two ways: from placeholders in their command lines, such as {url} and {port}, and from
+// environment variables, such as REDIS_URL. The variables are built from scratch rather than
+// inherited, so that a program does not reach one of the user's own servers by accident.
+
 import (
 	"cmp"
 	"errors"
@@ -18,47 +23,76 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// placeholder matches a placeholder, or what would be one but for the dollar sign of a shell's variable.
+// placeholder matches a placeholder such as {url}. It also matches a shell variable such as ${url},
+// including the dollar sign, so that expand can tell the two apart and leave the shell variable
+// alone.
 var placeholder = regexp.MustCompile(`\$?\{[a-z-]+\}`)
 
 // serverPlaceholder matches the placeholders that say where the server is.
 var serverPlaceholder = regexp.MustCompile(`\{(url|address|host|port|kubeconfig)\}`)
 
-// reduced ends the error for a command that may have failed for lack of a variable.
+// reduced is appended to the error message for a command that may have failed because it does not get
+// the user's usual environment variables.
 const reduced = "\nnote: commands get a reduced environment and an empty HOME" +
 	"\nnote: stores other than the backend are at the closed port " + closedAddress +
 	"\nnote: pass a variable with --env NAME or --env NAME=VALUE"
 
-// An environment is what a replica, or a command beside the replicas, is told about its world.
+// An environment has the values of the placeholders and the environment variables for one replica, or
+// for the set-up command and the load.
 type environment struct {
-	values    map[string]string // of the placeholders, by name
-	variables []string          // of two with the same name, the later one counts
-	// ports has the values of {free-port} in the last command, and variablePorts those in --env and then PORT.
-	ports, variablePorts []string
+	// values maps the name of a placeholder, without its braces, to its value.
+	values map[string]string
+	// variables has the environment variables as NAME=VALUE. If a name occurs twice, the later entry
+	// counts.
+	variables []string
+	// ports has the port that was chosen for each {free-port} in the latest command, in order.
+	ports []string
+	// variablePorts has the port that was chosen for each {free-port} in the --env flags, followed by
+	// the value of the variable PORT.
+	variablePorts []string
 }
 
-// A site is what the environments of one probe have in common.
+// A site is where a probe takes place: its server, its lock and its directory. All environments of
+// the probe are made from the same site.
 type site struct {
-	app       *subjects.Application
-	scenario  scenario.Scenario
-	direct    subjects.Server // without any proxy
-	lock, dir string
+	app      *subjects.Application
+	scenario scenario.Scenario
+	direct   subjects.Server // how to reach the server without any proxy
+	lock     string          // the value of {lock}: a random name for this probe's lock
+	dir      string          // the probe's temporary directory
 }
 
-// newEnvironment returns the environment of a program that reaches the server as via says.
+// newEnvironment returns the environment of a command that reaches the server at the addresses in
+// via. name, such as "replica-0" or "load", is the value of {name}. newEnvironment also creates the
+// command's own directory, {dir}, and writes a kubeconfig file there.
 func (s *site) newEnvironment(name string, via subjects.Server) (*environment, error) {
-	addresses, access := via.Addresses, via.Credentials
-	dir, address := filepath.Join(s.dir, name), cmp.Or(addresses...)
-	host, port, _ := net.SplitHostPort(address) // both are empty without a server
+	addresses := via.Addresses
+	access := via.Credentials
+	dir := filepath.Join(s.dir, name)
+	address := cmp.Or(addresses...)
+	host, port, _ := net.SplitHostPort(address) // host and port are empty if there is no server
 	e := &environment{values: map[string]string{
-		"address": address, "addresses": strings.Join(addresses, ","), "host": host, "port": port, "user": access.User,
-		"password": access.Password, "lock": s.lock, "namespace": via.Namespace, "name": name, "dir": dir,
-		"shared": cmp.Or(via.Directory, s.dir), "kubeconfig": filepath.Join(dir, "kubeconfig"),
+		"address":    address,
+		"addresses":  strings.Join(addresses, ","),
+		"host":       host,
+		"port":       port,
+		"user":       access.User,
+		"password":   access.Password,
+		"lock":       s.lock,
+		"namespace":  via.Namespace,
+		"name":       name,
+		"dir":        dir,
+		"shared":     cmp.Or(via.Directory, s.dir),
+		"kubeconfig": filepath.Join(dir, "kubeconfig"),
 	}}
 	tested := storeOf(s.scenario.Backend)
 	e.values["url"] = e.expand(cmp.Or(tested.url, backend.TCPPrefix+"{address}"))
+
+	// Later variables override earlier ones. So the variables of all stores first point at a closed
+	// port, and then those of the store under test are set to its real address.
 	e.variables = slices.Concat(inheritedVariables(), closedVariables(e.values["kubeconfig"]), s.proxiedVariables(addresses))
-	home := filepath.Join(s.dir, "home") // shared, as it is by the processes of one user
+	// All commands of the probe share one HOME, as the processes of one user do.
+	home := filepath.Join(s.dir, "home")
 	e.variables = append(e.variables, "HOME="+home)
 	for _, variable := range slices.Concat(ownVariables, tested.variables, tested.settings) {
 		e.variables = append(e.variables, e.expand(variable))
@@ -66,6 +100,7 @@ func (s *site) newEnvironment(name string, via subjects.Server) (*environment, e
 	for name, value := range e.values {
 		e.variables = append(e.variables, "LOCKSIM_"+strings.ToUpper(name)+"="+value)
 	}
+	// The user's --env flags come last. A bare NAME passes on the variable of this process.
 	for _, variable := range s.app.Env {
 		if strings.Contains(variable, "=") {
 			e.variables = append(e.variables, e.expand(variable))
@@ -73,7 +108,10 @@ func (s *site) newEnvironment(name string, via subjects.Server) (*environment, e
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
+	// The first {free-port} that was expanded above is that of PORT, which belongs at the end.
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
+
+	// Create the directories and files that the variables refer to.
 	caFile := filepath.Join(dir, "ca.crt")
 	config := kubeconfig(s.scenario.Backend, address, via.Namespace, caFile, access)
 	err := errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700), os.WriteFile(e.values["kubeconfig"], config, 0o600))
@@ -83,29 +121,37 @@ func (s *site) newEnvironment(name string, via subjects.Server) (*environment, e
 	return e, err
 }
 
-// ownVariables are set on every backend. An HTTP proxy, from --env or a .env file, must not get the requests for ours.
+// ownVariables are set for every command, whatever the backend. They give each replica a name and a
+// port of its own, and ask for plain output. NO_PROXY is set because the program may get an HTTP
+// proxy from --env or a .env file, and must still send its requests straight to the replica's proxy.
 var ownVariables = []string{
 	"HOSTNAME={name}", "POD_NAME={name}", "PORT={free-port}", "TERM=dumb", "NO_COLOR=1", "PAGER=cat",
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied returns text in which the address of each server is replaced by that of its proxy.
+// proxied returns text with the direct address of each server replaced by the corresponding element
+// of addresses, which is normally the address of a proxy. The hosts localhost and 127.0.0.1 count as
+// the same.
 func (s *site) proxied(text string, addresses []string) string {
 	for i, server := range s.direct.Addresses {
 		spellings := regexp.QuoteMeta(server)
 		if host, port, _ := net.SplitHostPort(server); host == "localhost" || host == "127.0.0.1" {
 			spellings = `(?:localhost|127\.0\.0\.1):` + port
 		}
-		// Neither mydb:5432 nor db:54321 is db:5432.
+		// Match only a whole address: db:5432 must not match in mydb:5432 or in db:54321.
 		address := regexp.MustCompile(`(^|[^\w.-])` + spellings + `\b`)
 		text = address.ReplaceAllString(text, "${1}"+addresses[i])
 	}
 	return text
 }
 
-// proxiedVariables returns the variables of this process that name a server, with its element of addresses in its place.
+// proxiedVariables returns the environment variables of this process that contain the address of a
+// server under test, rewritten as by proxied. A program that finds the server through a variable of
+// its own thus reaches the server through its proxy.
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
+		// Test for an address by deleting it. Replacing it would not do, because the load's addresses
+		// are the direct ones, and the variable would stay the same.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
 		}
@@ -113,7 +159,8 @@ func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	return variables
 }
 
-// expand replaces the placeholders in text. Any other word in braces stays as it is.
+// expand replaces the placeholders in text by their values. Each {free-port} gets a new port, which
+// is appended to e.ports. A word in braces that is not a known placeholder stays as it is.
 func (e *environment) expand(text string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
 		if match == "{free-port}" {
@@ -127,13 +174,18 @@ func (e *environment) expand(text string) string {
 	})
 }
 
-// command returns the words of a command with their placeholders replaced, and the variables for it.
+// command returns the words of a command with their placeholders replaced, and the environment
+// variables with which to start the command. It chooses new ports on every call.
 func (e *environment) command(words ...string) (command, variables []string) {
-	variables, e.ports = e.variables, nil
-	line := strings.Join(words, " ") // a word may be a script
+	variables = e.variables
+	e.ports = nil
+	// Search the whole line, because one word may be a shell script that calls etcdctl.
+	line := strings.Join(words, " ")
 	if strings.Contains(line, "etcdctl") && strings.Contains(line, "--endpoints") {
-		// It refuses to get its endpoints twice.
-		variables = slices.DeleteFunc(slices.Clone(variables), func(v string) bool { return strings.HasPrefix(v, "ETCDCTL_ENDPOINTS=") })
+		// etcdctl exits with an error if it gets its endpoints from both a flag and a variable.
+		variables = slices.DeleteFunc(slices.Clone(variables), func(v string) bool {
+			return strings.HasPrefix(v, "ETCDCTL_ENDPOINTS=")
+		})
 	}
 	for _, word := range words {
 		command = append(command, e.expand(word))
@@ -141,8 +193,9 @@ func (e *environment) command(words ...string) (command, variables []string) {
 	return command, variables
 }
 
-// writePorts writes the ports of the last command, and then those of the variables, to the files port-1, port-2 and so on in
-// {dir}. A placeholder could not tell them to a load that keeps running, since each start gets new ones.
+// writePorts writes e.ports, and then e.variablePorts, to the files port-1, port-2 and so on in
+// {dir}. A load that sends requests to the replicas reads their ports from these files. A placeholder
+// would not do, because each restart of a replica gets new ports while the load keeps running.
 func (e *environment) writePorts() (err error) {
 	for i, port := range slices.Concat(e.ports, e.variablePorts) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(e.values["dir"], fmt.Sprint("port-", i+1)), []byte(port+"\n"), 0o600))
@@ -150,7 +203,8 @@ func (e *environment) writePorts() (err error) {
 	return err
 }
 
-// freePort returns a port on which nothing listens now, or 0, which asks a program to choose one.
+// freePort returns a TCP port on which nothing listens now. If it cannot find one, it returns "0",
+// which asks a program to choose a port itself.
 func freePort() string {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -160,7 +214,9 @@ func freePort() string {
 	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 }
 
-// closedVariables returns the variables of all stores, with values that lead to closedAddress.
+// closedVariables returns the variables of all known stores, with values that lead to closedAddress.
+// A program that also uses another store than the one under test then fails to connect, instead of
+// reaching the user's own server. kubeconfigFile is the value for KUBECONFIG.
 func closedVariables(kubeconfigFile string) (variables []string) {
 	e := &environment{values: map[string]string{
 		"address": closedAddress, "host": closedHost, "port": closedPort,
@@ -175,8 +231,10 @@ func closedVariables(kubeconfigFile string) (variables []string) {
 	return variables
 }
 
-// CheckEnv returns an error if a passes on a variable of this process that is not set, or one that says where the
-// store of the backend is. The user's value would lead the program past its proxy, to the user's own server.
+// CheckEnv checks the flags of the form --env NAME, which pass a variable of this process on to the
+// application a. It returns an error if the variable is not set, or if it is one of the variables
+// that tell a program where the backend's server is, such as REDIS_URL on Redis. The user's value of
+// that variable would lead the program past its proxy, to the user's own server.
 func CheckEnv(a *subjects.Application, backendName string) error {
 	for _, name := range a.Env {
 		if strings.Contains(name, "=") {
@@ -184,7 +242,8 @@ func CheckEnv(a *subjects.Application, backendName string) error {
 		}
 		for _, variable := range storeOf(backendName).variables {
 			if strings.HasPrefix(variable, name+"=") && serverPlaceholder.MatchString(variable) {
-				return fmt.Errorf("--env %s would lead the program to your own server; it gets %s without this flag", name, variable)
+				return fmt.Errorf("--env %s would lead the program to your own server; it gets %s without this flag",
+					name, variable)
 			}
 		}
 		if _, ok := os.LookupEnv(name); !ok {

@@ -1,5 +1,13 @@
 package replica
 
+// This file explains why a replica's process has exited with an error.
+//
+// Such an exit is normally a violation if no fault came before it. But some correct programs do not
+// wait for a lock that is held, and exit with an error instead, as "flock --nonblock" does. The
+// functions here recognize these programs from their exits and their requests. The answer is stored
+// in history.Work.FailsIfHeld, and makes the checker excuse a replica that fails before it has
+// worked.
+
 import (
 	"cmp"
 	"regexp"
@@ -12,11 +20,17 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// A lastWords keeps the line with which a process explains its failure.
-type lastWords struct{ line, errorLine string }
+// A lastWords watches the output of a process, and keeps the line that most likely explains why the
+// process failed.
+type lastWords struct {
+	line      string // the last line so far
+	errorLine string // the last line that matches errorWord, or ""
+}
 
+// errorWord matches a line of output that looks like an error message.
 var errorWord = regexp.MustCompile(`(?i)error|exception|fail|fatal|panic`)
 
+// add takes note of the next line of output.
 func (l *lastWords) add(line string) {
 	l.line = strings.TrimSpace(line)
 	if errorWord.MatchString(line) {
@@ -24,17 +38,22 @@ func (l *lastWords) add(line string) {
 	}
 }
 
-// String returns the last line that looks like an error, or else the last one.
+// String returns the last line that looks like an error message, or the very last line if none does.
 func (l *lastWords) String() string { return cmp.Or(l.errorLine, l.line) }
 
-// A lifetime is what one process did. exit is the zero Event while it runs, and the times of its work are 0 if it did none.
+// A lifetime is what one process of a replica did, from its start to its exit. Times are in
+// nanoseconds since the start of the probe.
 type lifetime struct {
 	process
-	exit                history.Event
+	// exit is the event of the process's exit. It is the zero Event if the process still runs.
+	exit history.Event
+	// firstWork and lastWork are the times of the process's first and last unit of work. Both are 0
+	// if the process has not worked.
 	firstWork, lastWork int64
 }
 
-// lifetimes returns the processes that started before the first fault other than a crash, and what they did until then.
+// lifetimes returns the lifetimes of the processes in h, in the order of their starts. It reads h
+// only up to the first fault other than a crash, because any later failure may be due to that fault.
 func lifetimes(h history.Events) (all []*lifetime) {
 	current := map[int]*lifetime{}
 	for _, e := range h {
@@ -45,7 +64,8 @@ func lifetimes(h history.Events) (all []*lifetime) {
 			current[e.Client] = &lifetime{process: process{e.Client, e.At}}
 			all = append(all, current[e.Client])
 		case l != nil && e.Op == history.OpWork:
-			l.firstWork, l.lastWork = cmp.Or(l.firstWork, e.At), e.At
+			l.firstWork = cmp.Or(l.firstWork, e.At)
+			l.lastWork = e.At
 		case l != nil && e.Op == history.OpExit:
 			l.exit = e
 		}
@@ -53,17 +73,22 @@ func lifetimes(h history.Events) (all []*lifetime) {
 	return all
 }
 
+// failed reports whether the process has exited with an error. A process that was killed has not
+// failed.
 func (l *lifetime) failed() bool { return l.exit.Phase == history.Fail }
 
+// sent reports whether q is a request of the process, which must have exited.
 func (l *lifetime) sent(q wire.Request) bool {
 	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) <= l.exit.At
 }
 
+// overlaps reports whether the processes l and o ran at the same time. l must have exited.
 func (l *lifetime) overlaps(o *lifetime) bool {
 	return o.started < l.exit.At && (o.exit.At == 0 || l.started < o.exit.At)
 }
 
-// workedAt reports whether some process had begun its work by a time, and still ran.
+// workedAt reports whether any of the processes was at work at the given time: it had done its first
+// unit of work, and had not exited yet.
 func workedAt(all []*lifetime, at int64) bool {
 	return slices.ContainsFunc(all, func(l *lifetime) bool {
 		runs := l.exit.At == 0 || at < l.exit.At
@@ -72,30 +97,43 @@ func workedAt(all []*lifetime, at int64) bool {
 }
 
 var (
+	// sqlError matches an error of PostgreSQL or MySQL in a reply, and captures the error's code.
 	sqlError = regexp.MustCompile(`\berror (\d[0-9A-Z]{3,4})\b`)
-	// heldErrors are the codes by which PostgreSQL and MySQL turn down a request for a lock: it is not available, or the
-	// wait for it has timed out. duplicateErrors do so if the lock is a row.
-	heldErrors      = []string{"55P03", "57014", "1205", "1317", "1969", "3024", "3572"}
+	// heldErrors are the codes with which PostgreSQL and MySQL turn down a request for a lock that is
+	// held: the lock is not available, or the wait for it has timed out or been canceled.
+	heldErrors = []string{"55P03", "57014", "1205", "1317", "1969", "3024", "3572"}
+	// duplicateErrors are the codes for a duplicate key. If a program takes its lock by inserting a
+	// row, they mean that the lock is held.
 	duplicateErrors = []string{"23505", "1062"}
 )
 
-// abortedTransaction is the error of each statement that follows another error in PostgreSQL.
+// abortedTransaction is the code that PostgreSQL returns for every statement in a transaction after
+// an earlier statement has failed. It says nothing about the cause.
 const abortedTransaction = "25P02"
 
-// failedOtherwise reports whether the last request that the store refused a process shows another cause for its
-// failure than a lock that is held: it was work, or it got an SQL error such as a deadlock.
+// failedOtherwise reports whether the requests of the failed process l show a cause of its failure
+// other than a held lock. The last request that the store turned down decides. That request shows
+// another cause if it was meant as work, or if it got an SQL error that a held lock does not produce,
+// such as a deadlock. If the store turned down no request, the result is false.
 func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
+		// Skip releases too, because a process that is already failing may try to unlock on its way
+		// out.
 		if !l.sent(q) || q.Releases != (wire.Hold{}) {
 			continue
 		}
 		code := sqlError.FindStringSubmatch(q.Reply)
-		isSQL := code != nil && !strings.Contains(q.Op, ".") // the errors of NATS are numbers too
+		// NATS also has numeric error codes. Its operations differ from SQL's by having a dot.
+		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
 			return c.attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
+			// The request succeeded, or its error merely follows from an earlier error. Look further
+			// back.
 		case slices.Contains(duplicateErrors, code[1]):
+			// A duplicate key means a held lock only for an INSERT that is not work. Replicas that
+			// race to create a table get the same error.
 			return q.Op != "INSERT" || c.attempts(q)
 		default:
 			return !slices.Contains(heldErrors, code[1]) || c.attempts(q)
@@ -104,8 +142,12 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 	return false
 }
 
-// heldOut reports whether the lock of another process can explain why l failed. One that still runs may work yet.
+// heldOut reports whether the process l may have failed because another process held the lock. That
+// is the case if l never worked, its requests show no other cause, and a possible holder ran at the
+// same time as l.
 func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
+	// A possible holder is a process that has not failed, and that has worked or is still running and
+	// so may yet work.
 	holds := func(o *lifetime) bool {
 		works := o.firstWork > 0 || o.exit.At == 0
 		return works && !o.failed() && l.overlaps(o)
@@ -113,8 +155,9 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 
-// wasRefusedLock reports whether l has failed because the store refused its last request for a lock or a lease.
-// That needs no other evidence: the holder may have exited since, and a lease may outlast it.
+// wasRefusedLock reports whether the process l failed, before any work, because the store refused its
+// last request for a lock or a lease. Unlike heldOut, it does not look for a holder that ran at the
+// same time. The refusal is evidence enough, and a lease may outlast the process that took it.
 func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
@@ -124,20 +167,27 @@ func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	return false
 }
 
-// failsIfHeld reports whether the first run shows that the program exits with an error while another holds the lock.
-// Every failure must be of that kind. A job must succeed once the lock is free, unless the store shows that it is not.
+// failsIfHeld reports whether the first run shows that the program exits with an error when another
+// replica holds the lock. A held lock must be able to explain every failure in the run.
+//
+// For a job there must also be evidence that the program is not simply unable to run a second time:
+// either the store was seen to refuse the lock, or a process that started later succeeded.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
-	var failed, confirmed bool
+	var failed bool    // a process has failed while the lock was held
+	var confirmed bool // the store has refused the lock, or a later process has succeeded
 	for _, l := range all {
 		switch {
 		case !l.failed():
 			succeeded := l.firstWork > 0 || l.exit.Phase == history.OK
 			confirmed = confirmed || failed && succeeded
 		case c.wasRefusedLock(l, requests):
-			failed, confirmed = true, true
+			failed = true
+			confirmed = true
 		case c.heldOut(l, all, requests):
-			failed = failed || workedAt(all, l.exit.At) // or it may have waited for the lock, and failed with it
+			// The failure is evidence only if another process was at work at that moment. Otherwise l
+			// may have waited for the lock, got it, and then failed for another reason.
+			failed = failed || workedAt(all, l.exit.At)
 		default:
 			return false
 		}
@@ -145,8 +195,11 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 	return failed && (confirmed || !job)
 }
 
-// failsIfHeldLater is like failsIfHeld, for a later run of a job: in the first one, the second replica may have come
-// too late, or not have waited long enough to give up. Every failure must be of that kind, and one must show it.
+// failsIfHeldLater is like failsIfHeld, but for any run of a job. The first run may have missed the
+// behavior, because the second replica started too late to find the lock held, or got the lock before
+// its patience ran out. A held lock must be able to explain every failure in the run, and at least
+// one failure must clearly be due to the lock. startup is the time from the start of a process to its
+// first unit of work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)
 	shown := false
@@ -164,14 +217,19 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 	return shown
 }
 
-// lostNoRace reports whether the failure of l is more than a race of replicas that start together. It failed while
-// another worked, and it had started during such work or waited for its end. A job that needs about as long to start
-// as to work cannot show that, and gets the benefit of the doubt.
+// lostNoRace reports whether the failed process l counts as having found the lock held, rather than
+// as having lost a race between replicas that start together. The difference matters because failing
+// in such a race, for example to create a table, is a bug that must be reported.
 func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
+	// It was no race if l failed while another process was at work, and l had either started while a
+	// process was at work, or had waited long enough to see a process that worked exit.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
 	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
+	// A job whose work is short compared with its start cannot give that evidence, because a process
+	// that starts during the work is not ready before the work is over. Such a job gets the benefit
+	// of the doubt.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
 		finished := o.firstWork > 0 && o.exit.Phase == history.OK
 		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)

@@ -1,5 +1,9 @@
 package replica
 
+// This file decides which environment variables a command inherits from this process. The command
+// gets what its interpreter or toolchain needs in order to start, and little else, because other
+// variables may hold the addresses and credentials of the user's own servers.
+
 import (
 	"cmp"
 	"os"
@@ -9,7 +13,8 @@ import (
 	"strings"
 )
 
-// inherited has the patterns of the variables that a program gets from this process, besides those of toolDirs.
+// inherited has the names of the variables that a command inherits, as patterns for path.Match. The
+// command also inherits the variables that toolDirs names.
 var inherited = []string{
 	"PATH", "PWD", "SHELL", "USER", "LOGNAME", "LANG", "LANGUAGE", "LC_*", "TZ", "TZDIR", "TMPDIR", "TMP", "TEMP",
 	"LD_LIBRARY_PATH", "DYLD_*_PATH", "SSL_CERT_FILE", "SSL_CERT_DIR",
@@ -20,39 +25,58 @@ var inherited = []string{
 	"GOROOT", "GOMODCACHE", "GOFLAGS", "GOWORK", "GOTOOLCHAIN", "GOPROXY", "GOPRIVATE", "CGO_ENABLED",
 }
 
-// toolDirs returns where tools keep their interpreters and packages by default, by the variable that overrides that.
-// With an empty HOME they would not find them.
+// toolDirs returns the default directories in which tools such as pyenv, nvm and Go keep their
+// interpreters, packages and caches, given the user's real home directory. Each key is the variable
+// that tells a tool where the directory is. Commands run with an empty HOME, so without these
+// variables the tools would find nothing. An empty value means that the variable gets no default.
 func toolDirs(home string) map[string]string {
 	in := filepath.Join
-	cache, _ := os.UserCacheDir() // neither fails if there is a home
+	// These two calls fail if there is no home directory, and the caller then uses no defaults.
+	cache, _ := os.UserCacheDir()
 	config, _ := os.UserConfigDir()
 	xdg := func(name, otherwise string) string {
 		return cmp.Or(os.Getenv("XDG_"+name+"_HOME"), in(home, otherwise))
 	}
 	data := xdg("DATA", ".local/share")
 	dirs := map[string]string{
-		"PYENV_ROOT": in(home, ".pyenv"), "PYTHONUSERBASE": cmp.Or(lastMatch(in(home, "Library/Python/*")), in(home, ".local")),
-		"UV_CACHE_DIR": in(xdg("CACHE", ".cache"), "uv"), "UV_PYTHON_INSTALL_DIR": in(data, "uv/python"), "POETRY_CACHE_DIR": in(cache, "pypoetry"),
-		"NVM_DIR": in(home, ".nvm"), "VOLTA_HOME": in(home, ".volta"), "npm_config_cache": in(home, ".npm"),
-		"COREPACK_HOME": in(xdg("CACHE", ".cache"), "node/corepack"),
-		"RBENV_ROOT":    in(home, ".rbenv"), "GEM_PATH": "", "CARGO_HOME": in(home, ".cargo"), "RUSTUP_HOME": in(home, ".rustup"),
-		"GOPATH": in(home, "go"), "GOCACHE": in(cache, "go-build"), "GOENV": in(config, "go/env"),
-		"ASDF_DATA_DIR": in(home, ".asdf"), "MISE_DATA_DIR": in(data, "mise"),
-		"MISE_CONFIG_DIR": in(xdg("CONFIG", ".config"), "mise"), "MISE_STATE_DIR": in(xdg("STATE", ".local/state"), "mise"),
+		"PYENV_ROOT":            in(home, ".pyenv"),
+		"PYTHONUSERBASE":        cmp.Or(lastMatch(in(home, "Library/Python/*")), in(home, ".local")),
+		"UV_CACHE_DIR":          in(xdg("CACHE", ".cache"), "uv"),
+		"UV_PYTHON_INSTALL_DIR": in(data, "uv/python"),
+		"POETRY_CACHE_DIR":      in(cache, "pypoetry"),
+		"NVM_DIR":               in(home, ".nvm"),
+		"VOLTA_HOME":            in(home, ".volta"),
+		"npm_config_cache":      in(home, ".npm"),
+		"COREPACK_HOME":         in(xdg("CACHE", ".cache"), "node/corepack"),
+		"RBENV_ROOT":            in(home, ".rbenv"),
+		"GEM_PATH":              "",
+		"CARGO_HOME":            in(home, ".cargo"),
+		"RUSTUP_HOME":           in(home, ".rustup"),
+		"GOPATH":                in(home, "go"),
+		"GOCACHE":               in(cache, "go-build"),
+		"GOENV":                 in(config, "go/env"),
+		"ASDF_DATA_DIR":         in(home, ".asdf"),
+		"MISE_DATA_DIR":         in(data, "mise"),
+		"MISE_CONFIG_DIR":       in(xdg("CONFIG", ".config"), "mise"),
+		"MISE_STATE_DIR":        in(xdg("STATE", ".local/state"), "mise"),
 	}
-	settings, _ := os.ReadFile(cmp.Or(os.Getenv("GOENV"), dirs["GOENV"])) // most users have none
+	// Give no default for a directory that the user has set with "go env -w", because a variable
+	// would override that setting. Most users have no file of settings, so an error is ignored.
+	settings, _ := os.ReadFile(cmp.Or(os.Getenv("GOENV"), dirs["GOENV"]))
 	for line := range strings.Lines(string(settings)) {
 		if name, _, _ := strings.Cut(line, "="); name == "GOPATH" || name == "GOCACHE" {
-			dirs[name] = "" // a variable would override what go env -w has set
+			dirs[name] = ""
 		}
 	}
 	if gems := cmp.Or(lastMatch(in(home, ".gem/ruby/*")), lastMatch(in(data, "gem/ruby/*"))); gems != "" {
-		dirs["GEM_PATH"] = gems + string(filepath.ListSeparator) // which keeps the system's gems
+		// A separator at the end makes RubyGems search the system's directories too.
+		dirs["GEM_PATH"] = gems + string(filepath.ListSeparator)
 	}
 	return dirs
 }
 
-// lastMatch returns the last path that matches a pattern, which is usually the latest version, or "".
+// lastMatch returns the alphabetically last path that matches a glob pattern, or "" if no path does.
+// Among directories that are named after versions, the last is usually the latest.
 func lastMatch(pattern string) string {
 	matches, _ := filepath.Glob(pattern) // a bad pattern matches nothing
 	if len(matches) == 0 {
@@ -61,7 +85,9 @@ func lastMatch(pattern string) string {
 	return matches[len(matches)-1]
 }
 
-// inheritedVariables returns the variables that a program needs to start as it would in this process's environment.
+// inheritedVariables returns the variables, as NAME=VALUE, that a command needs in order to start as
+// it would in the user's shell. They are the variables of this process that inherited or toolDirs
+// names, and the defaults of toolDirs for the variables that are not set.
 func inheritedVariables() (variables []string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")

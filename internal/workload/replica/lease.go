@@ -1,5 +1,13 @@
 package replica
 
+// This file works out from the log of requests when the replicas of an application with a leader
+// took, renewed and released their lock. The checker needs those times to find work that was done
+// after a lease had ended.
+//
+// Some stores keep locks themselves, such as PostgreSQL's advisory locks and ZooKeeper's ephemeral
+// nodes. Such a lock is called a hold here; see wire.Hold. Any other lock is an ordinary record. A
+// Lease with a capital L is the Kubernetes object of that name.
+
 import (
 	"cmp"
 	"fmt"
@@ -15,19 +23,35 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// leaseEvents returns the events by which leases begin, are renewed and end. h has the starts and the work.
+// leaseEvents returns the events that tell the checker when leases began, were renewed and ended:
+//
+//   - a history.OpRequest for each of the lock's requests that reached the server, with the length
+//     of the lease that the request states, if any;
+//   - a history.OpClaim without a TTL for each release;
+//   - a history.OpClaim for each other write of a Kubernetes Lease that was not refused.
+//
+// h is the history so far, in which the starts of processes and the units of work are looked up.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
-	releases := &releaseFinder{history: h, asks: standbyRequests(h, requests), classifier: c, held: map[process][]wire.Hold{}}
-	stated := map[string]time.Duration{} // the last duration of each Kubernetes Lease
+	releases := &releaseFinder{
+		history:    h,
+		asks:       standbyRequests(h, requests),
+		classifier: c,
+		held:       map[process][]wire.Hold{},
+	}
+	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
 	for _, q := range requests {
 		if q.Delivered == 0 {
 			continue
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		if c.ofLock.String() != "" { // or the lease may be that of anything else
+		// Trust the stated lease only if the lock's requests are known by a pattern. Otherwise the
+		// expiry may be that of any other key, such as an entry of a cache.
+		if c.ofLock.String() != "" {
 			request.TTL = q.Lease
 		}
-		recorded := !q.Background && c.namesLock(q) // work that names the lock may renew it too
+		// A request that is work counts too if it names the lock, because it may also renew the
+		// lease.
+		recorded := !q.Background && c.namesLock(q)
 		if recorded {
 			events = append(events, request)
 		}
@@ -38,6 +62,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
+			// In a transaction, a release takes effect only at the commit. Make sure that there is a
+			// request event at the time of the release.
 			claim.At = int64(q.TookEffect())
 			if !recorded || claim.At != request.At {
 				request.At = claim.At
@@ -45,10 +71,13 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			}
 			events = append(events, claim)
 		case lease != nil && recorded && outcome != wire.Refused:
-			if q.Deletes == nil { // a patch need not repeat the duration
+			// A patch need not repeat the duration, in which case the previous duration still holds.
+			if q.Deletes == nil {
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
 			}
+			// Mark the write as uncertain if it got no reply or gives no duration. The checker would
+			// take a successful claim without a TTL for a release.
 			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
@@ -58,10 +87,12 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 	return events
 }
 
-// leaseWrite matches a write of a Kubernetes Lease, and its name.
+// leaseWrite matches a request that writes a Kubernetes Lease, and captures the name of the Lease.
 var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
 
-// leaseName returns the name of a Lease for the history. One that is masked gets a number, so that it differs from others.
+// leaseName returns the name under which a Kubernetes Lease appears in the history. If the real name
+// contains a secret, the secret is masked and a number is appended, because two Leases might
+// otherwise get the same masked name.
 func (c *classifier) leaseName(name string) string {
 	masked := c.secrets.String(name)
 	if masked == name {
@@ -73,13 +104,13 @@ func (c *classifier) leaseName(name string) string {
 	return fmt.Sprintf("%s#%d", masked, slices.Index(c.maskedLeases, name)+1)
 }
 
-// A process is one run of a replica's program.
+// A process identifies one process of a replica, which may have had several.
 type process struct {
-	client  int
-	started int64
+	client  int   // the replica's client number
+	started int64 // when the process started, in nanoseconds since the start of the probe
 }
 
-// processAt returns the latest process of a client that has started by some time.
+// processAt returns the last process that a client started at or before the given time.
 func processAt(h history.Events, client int, at int64) process {
 	p := process{client: client}
 	for _, e := range h {
@@ -90,16 +121,23 @@ func processAt(h history.Events, client int, at int64) process {
 	return p
 }
 
-// A releaseFinder finds the requests by which replicas give up their lock. A leader may delete other keys and take
-// other locks too, so only what another replica has asked for as a standby counts as the lock.
+// A releaseFinder finds the requests with which replicas release their lock. A leader may delete
+// other keys and take other locks as part of its work, and those must not be mistaken for the lock.
+// So a key or a hold counts as the lock only if another replica has asked for it as a standby.
 type releaseFinder struct {
 	*classifier
+	// history is the probe's history, in which the starts of processes are looked up.
 	history history.Events
-	asks    []wire.Request // of standbys
-	held    map[process][]wire.Hold
+	// asks has the requests that replicas sent as standbys; see standbyRequests.
+	asks []wire.Request
+	// held has the holds that each process has at the moment, if they count as the lock. A reentrant
+	// hold is listed as often as it was taken.
+	held map[process][]wire.Hold
 }
 
-// isRelease reports whether q has released the lock. It must get all requests in their order.
+// isRelease reports whether q has released the lock, either by giving up the last hold of its process
+// or by deleting the lock's record. It keeps track of the holds, so it must be called for every
+// request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false
@@ -110,14 +148,17 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.Deletes == nil || f.attempts(q) {
 		return false
 	}
+	// q is a deletion, and not work. It is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
-		// If the lock's name is unknown, only a write that the store has turned down shows it.
+		// If the lock's name is unknown, any request other than work passes for one of the lock's.
+		// Then only a request that the store refused shows that the standby was after the lock.
 		isLock := f.ofLock.String() != "" || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.isLockRequest(ask)
 	})
 }
 
-// updateHolds applies q to what its process holds, and reports whether it has released the last of that.
+// updateHolds updates f.held with the hold that q takes or releases, if any. It reports whether q has
+// released the last hold of its process.
 func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	if q.Takes == (wire.Hold{}) && q.Releases == (wire.Hold{}) {
 		return false
@@ -126,19 +167,22 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	held := f.held[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
-			// An earlier owner has lost it.
+			// The new hold replaces an earlier hold of the same name, unless the same owner takes a
+			// reentrant lock again. If the owner differs, the earlier owner, such as a closed
+			// connection or an expired session, must have lost its hold.
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
 			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
 		return false
 	}
+	// q is a release, in which an empty name or owner stands for any.
 	matches := func(h wire.Hold) bool {
 		return cmp.Or(q.Releases.Name, h.Name) == h.Name && cmp.Or(q.Releases.Owner, h.Owner) == h.Owner
 	}
 	switch i := slices.IndexFunc(held, matches); {
 	case i < 0:
 		return false
-	case q.Releases.Name == "":
+	case q.Releases.Name == "": // all holds are released at once, as by pg_advisory_unlock_all
 		f.held[p] = slices.DeleteFunc(held, matches)
 	default:
 		f.held[p] = slices.Delete(held, i, i+1)
@@ -146,7 +190,10 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	return len(f.held[p]) == 0
 }
 
-// isContended reports whether a standby has asked for a hold. In a queue, each has a node of its own in one directory.
+// isContended reports whether a replica other than client has asked, as a standby, for the hold with
+// the given name. If the name is a path, a request for any hold in the same directory counts, and so
+// does a request that mentions the path. That is because in a queue, such as a ZooKeeper or etcd
+// lock, each waiter creates a node of its own in the lock's directory.
 func (f *releaseFinder) isContended(client int, name string) bool {
 	return f.standbyAsked(client, func(ask wire.Request) bool {
 		if strings.Contains(name, "/") {
@@ -156,14 +203,17 @@ func (f *releaseFinder) isContended(client int, name string) bool {
 	})
 }
 
-// standbyAsked reports whether another replica than client has sent such a request as a standby.
+// standbyAsked reports whether a replica other than client has sent, as a standby, a request for
+// which the function such returns true.
 func (f *releaseFinder) standbyAsked(client int, such func(wire.Request) bool) bool {
 	return slices.ContainsFunc(f.asks, func(q wire.Request) bool { return q.Client != client && such(q) })
 }
 
-// standbyRequests returns the requests that replicas sent before they first worked, without repetitions.
+// standbyRequests returns the requests that each replica sent as a standby, which here means before
+// its first unit of work. Of a replica's requests with the same text and reply, only the first is
+// returned.
 func standbyRequests(h history.Events, requests []wire.Request) (asks []wire.Request) {
-	var works [script.Roles]time.Duration
+	var works [script.Roles]time.Duration // when each replica first worked, or 0 if it never did
 	for i := range works {
 		works[i] = time.Duration(first(h, history.OpWork, i).At)
 	}
@@ -171,13 +221,15 @@ func standbyRequests(h history.Events, requests []wire.Request) (asks []wire.Req
 	for _, q := range requests {
 		key := wire.Request{Client: q.Client, Text: q.Text, Reply: q.Reply, Takes: q.Takes}
 		if !seen[key] && (works[q.Client] == 0 || q.Sent < works[q.Client]) {
-			seen[key], asks = true, append(asks, q)
+			seen[key] = true
+			asks = append(asks, q)
 		}
 	}
 	return asks
 }
 
-// namesDeleted reports whether the text of a request names what d deletes.
+// namesDeleted reports whether the text of a request refers to a record that d deletes. The text must
+// mention d's table, if d has a table, and one of d's keys, if d has keys.
 func namesDeleted(text string, d *wire.Deletion) bool {
 	if d.From != "" && !mentions(text, d.From) {
 		return false
@@ -185,7 +237,8 @@ func namesDeleted(text string, d *wire.Deletion) bool {
 	return len(d.Keys) == 0 || slices.ContainsFunc(d.Keys, func(key string) bool { return mentions(text, key) })
 }
 
-// mentions reports whether text has name, other than as a part of a longer one.
+// mentions reports whether text contains name as a whole word. For example, "DEL job" mentions "job",
+// but "DEL x:job" does not.
 func mentions(text, name string) bool {
 	const delimiters = " '\"`=,;?()[]{}"
 	isEdge := func(i int) bool { return i < 0 || i >= len(text) || strings.IndexByte(delimiters, text[i]) >= 0 }
@@ -197,10 +250,14 @@ func mentions(text, name string) bool {
 	return false
 }
 
-// renewalInterval returns the longest time in which a client went without a request of its lock, while it worked from
-// began until last. That is 0 if it sent none in that time.
+// renewalInterval returns the longest time for which a client sent none of the lock's requests while
+// it worked. began and last are the times of the client's first and last unit of work, and h has the
+// events of leaseEvents. The result is 0 if the client sent none of the lock's requests between those
+// times, and so was not seen to renew its lease.
 func renewalInterval(h history.Events, client int, began, last int64) history.Duration {
-	previous, longest := began, int64(0)
+	// The first interval counts from the last request before the work, which took the lock.
+	previous := began
+	longest := int64(0)
 	for _, e := range h {
 		if e.Op != history.OpRequest || e.Client != client || e.At > last {
 			continue
@@ -216,7 +273,8 @@ func renewalInterval(h history.Events, client int, began, last int64) history.Du
 	return history.Duration(max(longest, last-previous))
 }
 
-// first returns a client's first event with an operation, or the zero Event.
+// first returns the first event in h that has the given operation and client, or the zero Event if
+// there is none.
 func first(h history.Events, op history.Op, client int) history.Event {
 	for _, e := range h {
 		if e.Op == op && e.Client == client {
@@ -226,16 +284,21 @@ func first(h history.Events, op history.Op, client int) history.Event {
 	return history.Event{}
 }
 
-// standbyTookLock reports whether the requests of a run show that the standby was first granted the lock after the leader's fault.
+// standbyTookLock reports whether the requests of a run show that a standby was granted the lock, and
+// that the first such grant came after the fault. If nobody worked after the fault, this tells a
+// standby that got the lock and did not work from a standby that never got the lock.
 func standbyTookLock(r *executor.Result) bool {
-	named := r.Scenario.Probe.Profile.Work.LockRequests != "" // or a lease may be that of anything else
-	ofLeader := map[string]bool{}
+	// A request that states a lease counts as a grant only if the lock's requests are known by a
+	// pattern. Otherwise the expiry may be that of any other key.
+	named := r.Scenario.Probe.Profile.Work.LockRequests != ""
+	ofLeader := map[string]bool{} // the names of the holds that the leader has taken
 	for _, q := range r.Requests {
 		switch {
 		case q.TookEffect() == 0:
 		case q.Client == script.Victim:
 			ofLeader[q.Takes.Name] = q.Takes != wire.Hold{}
 		case ofLeader[q.Takes.Name], named && q.Lease > 0:
+			// This is the first grant to a standby.
 			return len(r.Firings) > 0 && q.Answered > r.Firings[0].At
 		}
 	}

@@ -14,34 +14,50 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
-// A Limiter keeps the probes of an application, each with a server of its own, from overloading the host. It is safe
-// for concurrent use.
+// A Limiter keeps the probes of an application from overloading the host. Probes run side by side,
+// and each has its own server and replicas. The zero value is ready to use, and a Limiter is safe for
+// concurrent use.
 type Limiter struct {
 	// Busy, if set, reports whether the host has no CPU time to spare. It is called by one goroutine at a time.
 	Busy func() bool
 
+	// admitting is held by admit, so that probes are admitted one at a time.
 	admitting sync.Mutex
-	// starting counts the probes whose processes start, which takes much CPU time, and running all.
-	starting, running atomic.Int32
-	memory            atomic.Uint64 // of one probe
+	// starting counts the probes whose server and replicas are still starting, which takes much more
+	// CPU time than the rest of a probe.
+	starting atomic.Int32
+	// running counts the probes that have been admitted and have not ended, including those that are
+	// still starting.
+	running atomic.Int32
+	// memory is how many bytes the processes of one probe use. It is 0 until a probe has run.
+	memory atomic.Uint64
 }
 
 // maxMemory is how many bytes the servers and replicas of all probes may use together.
 const maxMemory = 6 << 30
 
-// Workers returns how many probes of s may run side by side. That is 1 until one has run. On a server that is named by its address,
-// they would take each other's work, unless each has a lock of its own.
+// Workers returns how many probes of s may run side by side, given the host's CPUs and the memory
+// that a probe needs. It returns 1 until a first probe has run, because the memory is not known
+// before.
 func (l *Limiter) Workers(s scenario.Scenario) int {
-	const perCPU = 16 // they mostly wait
-	collide := strings.HasPrefix(s.Backend, backend.TCPPrefix) && !strings.Contains(strings.Join(s.Application.Command, " "), "{lock}")
+	// Many probes can share a CPU, because a probe spends most of its time waiting.
+	const perCPU = 16
+	// If the user names a server by its address, all probes share that server. Unless the command
+	// uses {lock}, which differs for each probe, their replicas would compete for the same lock or
+	// tasks.
+	collide := strings.HasPrefix(s.Backend, backend.TCPPrefix) &&
+		!strings.Contains(strings.Join(s.Application.Command, " "), "{lock}")
 	if collide || l.memory.Load() == 0 {
 		return 1
 	}
 	return int(max(1, min(uint64(perCPU*runtime.GOMAXPROCS(0)), maxMemory/l.memory.Load())))
 }
 
-// admit waits until a further probe may start. That calls started once its replicas run, and done at its end. Two for
-// each CPU run even on a busy host, since the load may not be theirs.
+// admit waits until another probe may start, or until ctx ends. The probe should call started once
+// its replicas are running, and must call done when it ends.
+//
+// At most two probes for each CPU are starting at any time. The same number may run even while the
+// host is busy, because something other than the probes may be keeping it busy.
 func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
@@ -59,5 +75,7 @@ func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	}
 }
 
-// weigh takes the memory of all child processes for that of one probe.
+// weigh measures the memory of all descendants of this process, and stores it as the memory of one
+// probe. It is called at the end of the first probe, which runs alone. It stores at least 1, because
+// 0 means that nothing has been measured.
 func (l *Limiter) weigh() { l.memory.Store(max(1, child.Memory(child.Tree(os.Getpid())[1:]))) }

@@ -1,5 +1,11 @@
 package replica
 
+// This file runs the load: the user's --load command, which gives the replicas something to do.
+//
+// For an application with tasks, the load may print the ID of each task that it submits, so that the
+// checker can notice a task that never begins. The user gives no pattern for those lines. Instead,
+// the first run learns a pattern by searching the load's output for the IDs of tasks that have begun.
+
 import (
 	"context"
 	"fmt"
@@ -13,17 +19,23 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 )
 
-// A load is the state of the command that gives the replicas work. The mutex of the journal guards it.
+// A load is the state of the --load command. journal.mu guards it.
 type load struct {
-	// submits matches the lines that name a task. It is learned from printed, which has the first lines.
+	// submits matches the lines with which the load reports a submitted task, and captures the task's
+	// ID. It is nil if no such pattern is known.
 	submits *regexp.Regexp
+	// printed has the first maxLines lines of the load's output, from which submits is learned. Only
+	// At and Detail are set in each event.
 	printed history.Events
-	// last is when it last submitted a task.
-	last   time.Duration
+	// last is when the load last reported a submitted task, or 0.
+	last time.Duration
+	// paused reports whether the script has paused the load; see pauseLoad.
 	paused bool
 }
 
-// ignored returns the last line that has a digit, and that l.submits does not match, or "".
+// ignored returns the last line of the load that might name a task, because it has a digit, but that
+// l.submits does not match. The report shows the line, to warn that such tasks are not followed. The
+// result is "" if there is no such line. l.submits must not be nil.
 func (l *load) ignored() string {
 	for _, line := range slices.Backward(l.printed) {
 		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
@@ -33,21 +45,28 @@ func (l *load) ignored() string {
 	return ""
 }
 
-// pollInterval is how often a condition is tested that looks at all tasks.
+// pollInterval is the time between two tests of a condition on the task log. Such a condition looks
+// at all tasks, so it is polled rather than tested after every event.
 const pollInterval = 50 * time.Millisecond
 
-// runLoad repeats the load until ctx ends.
+// runLoad runs the load command, and runs it again whenever it exits, until ctx ends. It returns at
+// once if the application has no load.
 func (g *group) runLoad(ctx context.Context, env *environment) {
 	for g.app.Load != "" && ctx.Err() == nil {
 		if !g.loadMustWait() {
-			_ = g.shell(ctx, env, g.app.Load, g.readLoad) // a fault of the server may make it fail
+			// The error is ignored, because a fault of the server may well make the load fail.
+			_ = g.shell(ctx, env, g.app.Load, g.readLoad)
 		}
 		g.d.Sleep(repeatDelay)
 	}
 }
 
-// throttle waits for the exit of a command, and stops it whenever the load must wait. Unlike a kill, that lets it keep
-// its count of IDs. One that exits within a second is not stopped.
+// throttle waits until the command p exits. Meanwhile it suspends p whenever the load must wait, and
+// resumes p afterwards. The command is suspended rather than killed because it may number its tasks
+// with a counter, and would repeat IDs after a restart.
+//
+// A command is never suspended in its first second. A load that exits sooner is held back between two
+// runs instead, by runLoad.
 func (g *group) throttle(p *live.Process) {
 	for delay := time.Second; ; delay = pollInterval {
 		select {
@@ -57,6 +76,7 @@ func (g *group) throttle(p *live.Process) {
 		}
 		switch wait := g.loadMustWait(); {
 		case wait == p.Stopped():
+			// The command is already in the right state.
 		case wait:
 			p.Stop()
 		default:
@@ -65,11 +85,16 @@ func (g *group) throttle(p *live.Process) {
 	}
 }
 
-// loadMustWait reports whether the script has paused the load, or the replicas are far behind it. Since the tasks that
-// seem to wait may be lost, the load goes on once none has begun or been submitted for a while.
+// loadMustWait reports whether the load must submit no tasks for now, because the script has paused
+// it or because the replicas are far behind. It is always false for an application with a leader.
 func (g *group) loadMustWait() bool {
-	const maxWaiting, quiet = 10, 2 * time.Second
+	// The replicas are behind if this many submitted tasks have not begun.
+	const maxWaiting = 10
+	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
+	// load goes on once no task has been submitted or begun for this long.
+	const quiet = 2 * time.Second
 	return g.tasks != nil && g.tasksShow(func(l *history.TaskLog) bool {
+		// With the zero profile, Unfinished returns only the tasks that have not begun.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
 		return g.load.paused || behind && g.d.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet
@@ -87,7 +112,8 @@ func (g *group) pauseLoad() (resume func()) {
 	return func() { set(false) }
 }
 
-// readLoad handles a line of the load's output.
+// readLoad is called for each line of the load's output. It records the task that the line submits,
+// if any, and keeps the line for learnSubmissions.
 func (g *group) readLoad(line string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -100,8 +126,8 @@ func (g *group) readLoad(line string) {
 	}
 }
 
-// noteSubmission notes the task that a line of the load names, if any. A word without a digit, such as OK, is no ID.
-// g.mu must be held.
+// noteSubmission adds a submission to the history if a line of the load matches g.load.submits. The
+// ID must contain a digit, so that a word such as OK is not taken for a task. g.mu must be held.
 func (g *group) noteSubmission(line history.Event) {
 	if id := g.taskID(g.load.submits, line.Detail); hasDigit(id) {
 		e := history.Event{At: line.At, Op: history.OpSubmit, Phase: history.Info, Task: id}
@@ -113,7 +139,9 @@ func (g *group) noteSubmission(line history.Event) {
 
 func hasDigit(s string) bool { return strings.ContainsFunc(s, unicode.IsDigit) }
 
-// learnSubmissions finds the lines in which the load has named the tasks so far, and follows such lines from now on.
+// learnSubmissions tries to learn g.load.submits from the load's output so far, unless the pattern is
+// known already. If it succeeds, it records the submissions in the earlier lines, and readLoad
+// records those in later lines.
 func (g *group) learnSubmissions() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -126,11 +154,18 @@ func (g *group) learnSubmissions() {
 	}
 }
 
-// submitPattern returns a regular expression for the first kind of line that has named several tasks, or nil.
+// submitPattern returns a regular expression for the lines with which the load reports its tasks. The
+// expression has one group, which captures the ID. The result is nil if no pattern is found.
+//
+// Each line that contains the ID of a known task is generalized into a candidate pattern. The first
+// candidate that also captures the ID of another task wins, because a single match may be chance. For
+// example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that candidate is
+// confirmed only if there is also a line such as "INSERT 0 2".
 func submitPattern(lines history.Events, tasks []*history.Task) *regexp.Regexp {
-	var patterns []*regexp.Regexp // of earlier tasks
+	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {
-		var own []*regexp.Regexp
+		var own []*regexp.Regexp // the candidates from the lines of t
+		// word matches a line with the ID as a whole word, and captures the text before and after it.
 		word := regexp.MustCompile(`^(|.*[^\w-])` + regexp.QuoteMeta(t.ID) + `(|[^\w-].*)$`)
 		for _, line := range lines {
 			if !hasDigit(t.ID) || !strings.Contains(line.Detail, t.ID) {
@@ -150,7 +185,8 @@ func submitPattern(lines history.Events, tasks []*history.Task) *regexp.Regexp {
 	return nil
 }
 
-// likeText returns a regular expression for texts that differ from text only in their numbers and IDs.
+// likeText returns a regular expression that matches text, and any text that differs from it only in
+// numbers and IDs. For example, the expression for "batch 7: sent" also matches "batch 12: sent".
 func likeText(text string) string {
 	parts := number.Split(text, -1)
 	for i := range parts {
@@ -159,7 +195,10 @@ func likeText(text string) string {
 	return strings.Join(parts, `[\w.-]+`)
 }
 
-// likeID returns a group for words that have no other punctuation than id, and at least half its length.
+// likeID returns a capturing group that matches IDs which look like id. They consist of letters,
+// digits, underscores, hyphens and any other punctuation that id has, and are at least half as long
+// as id. The least length keeps a short reply such as "1" from being taken for an ID such as
+// "a1b2c3".
 func likeID(id string) string {
 	class := `\w\-`
 	for _, c := range punctuation.FindAllString(id, -1) {
@@ -169,7 +208,8 @@ func likeID(id string) string {
 }
 
 var (
-	// number matches a number, or an ID with a digit.
-	number      = regexp.MustCompile(`[\w.-]*\d[\w.-]*`)
+	// number matches a number, or a whole word that contains a digit and so is probably an ID.
+	number = regexp.MustCompile(`[\w.-]*\d[\w.-]*`)
+	// punctuation matches one character other than a letter, a digit, an underscore or a hyphen.
 	punctuation = regexp.MustCompile(`[^\w-]`)
 )

@@ -1,5 +1,9 @@
 package replica
 
+// This file has the first run of an application with a leader. The run has no fault. It serves to
+// measure the profile, from which all later probes take their timing, and to find mistakes in the
+// user's command and flags. firstRun is the script of the run, and measure evaluates its record.
+
 import (
 	"cmp"
 	"os"
@@ -15,46 +19,66 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// settleTime is how long after its first request or unit of work a replica may still send requests that it never repeats.
+// settleTime is how long a replica may go on sending one-time requests, such as those that set up a
+// connection or a schema, after it has first asked for the lock or worked. Later requests are taken
+// to be the ones that the replica keeps repeating.
 const settleTime = time.Second
 
-// firstRun watches an application of which nothing is known, until its leader has renewed the lock and its standby
-// waits for it. A job gets the time to finish, and its successor too.
+// firstRun is the script of the first run. It starts the victim as the leader and the contender as a
+// standby, and watches them until the leader has renewed the lock and the standby is seen to wait for
+// the lock. If the leader exits, as a job does, firstRun also gives the standby the time to work.
 func (g *group) firstRun() {
-	// A lock that is tied to a connection has no renewals.
-	const leastWatch, longestWatch = 3 * time.Second, 20 * time.Second
+	// leastWatch is how long the replicas are watched in any case, so that a short job can finish.
+	const leastWatch = 3 * time.Second
+	// longestWatch limits the wait for a renewal, because a lock that is tied to a connection is
+	// never renewed.
+	const longestWatch = 20 * time.Second
 	victim, contender := g.replicas[script.Victim], g.replicas[script.Contender]
 	g.lead(victim)
 	g.standBy(contender)
 	since := g.d.Now() + settleTime
 	exited := func() bool { return victim.status().exits > 0 }
 	g.wait(max(leastWatch, g.lease))
+
+	// Wait until both replicas have sent one of the lock's requests after settling. A standby that
+	// waits for a lock which the store keeps need not ask again, because its first request may block.
 	queued := slices.ContainsFunc(g.d.Requests(contender.index, 0), isKeptWaiting)
 	g.until(longestWatch, func() bool {
 		waits := queued || contender.status().asked > since
 		steady := waits && victim.status().asked > since
 		return !g.d.HasServer() || exited() || steady
 	})
-	for range firstUnits { // a load may have run out, or the pattern match only at the start
+	// Check that the work goes on. The load may have run out, or --work may match only lines that the
+	// program prints when it starts.
+	for range firstUnits {
 		working := g.progressed(victim, contender)
 		if !g.until(firstStartLimit, func() bool { return working() || exited() }) {
-			g.stop(g.failure(victim, "the program has stopped working without any fault; give it something to do with --load, or check --work"+reduced))
+			g.stop(g.failure(victim, "the program has stopped working without any fault; "+
+				"give it something to do with --load, or check --work"+reduced))
 		}
 	}
-	if contender.status().units > 0 && !exited() { // they may be taking turns
+	// If the standby has worked too, the replicas may be taking turns. Wait for the work to pass back
+	// to the first replica, so that takesTurns can recognize that.
+	if contender.status().units > 0 && !exited() {
 		g.until(longestWatch, g.progressed(victim))
 	}
 	if exited() {
+		// The program may be a job. Keep the first replica from restarting, and see what the second
+		// does with a free lock. Wait for two exits, because the current process of the second
+		// replica may have found the lock still held.
 		g.kill(victim)
 		before := contender.status().exits
 		g.until(firstStartLimit, func() bool { return contender.status().units > 0 || contender.status().exits > before+1 })
 	}
 }
 
-// isKeptWaiting reports whether q asks for a lock of the store's own, and has not got it.
+// isKeptWaiting reports whether q asks for a lock that the store itself keeps, such as an advisory
+// lock, and has not been granted: the request is still blocked, or was turned down.
 func isKeptWaiting(q wire.Request) bool { return q.Takes != wire.Hold{} && q.Outcome() != wire.Applied }
 
-// firstWork returns the first and last unit of work of the victim's first process, and the longest time between two.
+// firstWork describes the work of the first process of the victim that worked. It returns the times
+// of the first and the last unit of that process, and the longest time between two consecutive units.
+// All three are 0 if the victim never worked.
 func firstWork(h history.Events) (began, last int64, every history.Duration) {
 	for _, e := range h {
 		switch {
@@ -62,31 +86,47 @@ func firstWork(h history.Events) (began, last int64, every history.Duration) {
 		case e.Op == history.OpExit && began > 0:
 			return began, last, every
 		case e.Op == history.OpWork:
-			began, last, every = cmp.Or(began, e.At), e.At, max(every, history.Duration(e.At-cmp.Or(last, e.At)))
+			began = cmp.Or(began, e.At)
+			every = max(every, history.Duration(e.At-cmp.Or(last, e.At)))
+			last = e.At
 		}
 	}
 	return began, last, every
 }
 
-// measure sets the probe's profile from the first run, and removes from that what only seemed to be work. It returns
-// an error if the run shows a wrong set-up.
+// measure fills in g.probe.Profile from r, the record of the first run. It also removes from
+// r.History the units of work that have turned out to be requests of the lock. It returns a set-up
+// error if the run shows a mistake in the user's command or flags.
 func (g *group) measure(r *executor.Result) error {
-	c, m, victim, contender := g.requests, &g.probe.Profile, g.replicas[script.Victim], g.replicas[script.Contender]
-	work, exit := &m.Work, first(r.History, history.OpExit, victim.index)
+	c := g.requests
+	m := &g.probe.Profile
+	victim, contender := g.replicas[script.Victim], g.replicas[script.Contender]
+	work := &m.Work
+	exit := first(r.History, history.OpExit, victim.index)
 	work.Job = exit.Phase == history.OK
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
+	// The times of work are known only to within WorkSlack, so the checker could never see such short
+	// work overlap.
 	if time.Duration(last-began) <= 2*limits.WorkSlack {
 		return g.failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
 	}
+
+	// Measure how often the leader renews and works, and how long a replica needs to start.
 	events := c.leaseEvents(r.History, r.Requests)
-	asked, succeeds := first(events, history.OpRequest, contender.index), first(r.History, history.OpWork, contender.index).At > 0
+	asked := first(events, history.OpRequest, contender.index)
+	succeeds := first(r.History, history.OpWork, contender.index).At > 0 // the contender has worked too
 	m.RenewEvery = renewalInterval(events, victim.index, began, last)
-	work.Every, work.Startup = every, history.Duration(began-first(r.History, history.OpStart, victim.index).At)
+	work.Every = every
+	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.index).At)
 	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.index).At))
-	work.AmbiguousWork, work.FailsIfHeld = g.secrets.String(c.learned()), c.failsIfHeld(r.History, r.Requests, work.Job)
+	work.AmbiguousWork = g.secrets.String(c.learned())
+	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
+
+	// Find the classes of requests that a replica keeps sending in each role. Only those classes get
+	// probes with faults at requests.
 	if work.Job {
 		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+2*limits.WorkSlack, exit.Time())
 	} else {
@@ -97,53 +137,77 @@ func (g *group) measure(r *executor.Result) error {
 	case contender.status().asked == 0 && !succeeds:
 		return g.failure(contender, neverAsks)
 	case work.Job && !succeeds:
+		// The second replica found nothing left to do, as after a migration.
 		work.Once = history.Duration(last - began)
 	case !work.Job && succeeds:
+		// Two replicas of a service have worked without a fault. Unless the set-up explains that, the
+		// checker will report it.
 		return g.explainTwoWorkers(r)
 	}
 	return nil
 }
 
-// measureLock finds the lock's requests, and the lease that they state.
+// measureLock finds the pattern of the lock's requests and the length of the lease that they state,
+// and stores both in g.probe.Profile. It also gives the pattern to g.requests. If no request states a
+// lease, the lease is the one that the user declared with --ttl, or 0.
 func (g *group) measureLock(r *executor.Result) {
-	c, m := g.requests, &g.probe.Profile
+	c := g.requests
+	m := &g.probe.Profile
 	_, last, _ := firstWork(r.History)
+	// There is no pattern yet, so this keeps every request that is neither work nor the upkeep of a
+	// connection.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.isLockRequest(q) })
-	// A job's standbys repeat all the requests of their start, and go on to work once it has ended.
+	// polls are the standby's requests, among which the lock's should be the most frequent. That does
+	// not hold for a job: its standby exits and repeats all requests of its start, and later does the
+	// work itself. So for a job, keep only the requests for a lease during the leader's work.
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
 	})
+	// Each probe has its own {lock} and {namespace}, so the pattern must match any of their values.
 	anyName := strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`)
 	m.Work.LockRequests = anyName.Replace(c.lockPattern(requests, polls))
 	c.ofLock = regexp.MustCompile(m.Work.LockRequests)
-	m.Lease, m.Renewed = g.app.TTL, true
+	m.Lease = g.app.TTL
+	m.Renewed = true
+	// Take the lease from the leader's last request of the lock that states one. If no pattern was
+	// found, an expiry counts as the lock's only if the standby asks for a lease with the same
+	// operation.
 	for _, q := range requests {
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
 		ofLock := c.namesLock(q) && (polled || m.Work.LockRequests != "")
 		if q.Client == script.Victim && q.Lease > 0 && ofLock {
-			m.Lease, m.Deadline = history.Duration(q.Lease), true
+			m.Lease = history.Duration(q.Lease)
+			m.Deadline = true
 		}
 	}
 }
 
-// lockFunction matches the SQL that takes, releases or inspects a lock of the server's own.
+// lockFunction matches SQL that takes, releases or inspects a lock which the server itself keeps: an
+// advisory lock of PostgreSQL, or a named lock of MySQL.
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
-// lockPattern returns a regular expression without secrets for the lock's requests, or "". Where the store has locks,
-// they are the requests for those: Kubernetes' Leases, and SQL's lock functions if one keeps the standby waiting.
-// Elsewhere they have the lock's name: the word that a standby sends most often, of those that the leader sends too.
-// One request is enough if it asks for a lease, and if that is refused, it outweighs all heartbeats.
+// lockPattern returns a regular expression that matches the lock's requests, with any secret masked.
+// requests are the requests of both replicas other than work, and polls are those of the standby. The
+// result is "" if no pattern is found, and then every request other than work counts as the lock's.
+//
+// If the program uses Kubernetes Leases, or if an SQL lock function keeps the standby waiting, the
+// lock's requests are the requests for those. Otherwise they are the requests that contain the lock's
+// name. The name is taken to be the word that the standby sends most often, among the words that the
+// leader sends too.
 func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	switch {
-	case len(requests) > 0 && requests[0].File: // a lock may consist of several files
+	case len(requests) > 0 && requests[0].File:
+		// A lock may consist of several files, so no single name covers its system calls.
 		return ""
 	case slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }):
 		return `^(get|create|update|patch|delete) leases `
 	case slices.ContainsFunc(polls, func(q wire.Request) bool { return isKeptWaiting(q) && lockFunction.MatchString(q.Text) }):
 		return lockFunction.String()
 	}
-	led, counts, name := map[string]bool{}, map[string]int{}, ""
+	led := map[string]bool{}   // whether the leader has sent a word
+	counts := map[string]int{} // how often the standby has sent a word
+	name := ""                 // the best guess at the lock's name so far
 	for _, q := range requests {
 		for word := range strings.FieldsSeq(q.Text) {
 			led[word] = led[word] || q.Client == script.Victim
@@ -153,10 +217,14 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 		arguments := remark.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
 		for word := range strings.FieldsSeq(arguments) {
 			counts[word]++
+			// A refused request for a lease, such as a failed SET NX PX, is the best evidence. Let it
+			// outweigh anything else that the standby repeats, such as a report that it is alive.
 			if q.Lease > 0 && q.Reply == "nil" {
 				counts[word] += len(polls)
 			}
-			candidate, often := led[word] && isName.MatchString(word), q.Lease > 0 || counts[word] >= firstUnits
+			candidate := led[word] && isName.MatchString(word)
+			// A word must be sent several times, unless its request asks for a lease.
+			often := q.Lease > 0 || counts[word] >= firstUnits
 			if candidate && often && counts[word] > counts[name] {
 				name = word
 			}
@@ -169,17 +237,26 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 }
 
 var (
-	// isName matches what can name a lock: no number, and no keyword of SQL or Redis.
+	// isName matches a word that may be the name of a lock. It asks for two lower-case letters in a
+	// row, which rules out numbers and the upper-case keywords of SQL and Redis.
 	isName = regexp.MustCompile(`[a-z]{2}`)
-	// remark matches what the log adds to a request: its size, or the commands of its script.
+	// remark matches the note in parentheses that the log may put after a request's operation, such
+	// as the request's size or the commands of its Redis script. The note is not a part of the
+	// request.
 	remark = regexp.MustCompile(`^ \([^)]*\)`)
+	// holder matches the identity of the holder in the logged write of a Kubernetes Lease.
 	holder = regexp.MustCompile(`holder=\S+`)
 )
 
-// explainTwoWorkers returns an error if the set-up is why both replicas of a service seem to work without a fault.
+// explainTwoWorkers is called if both replicas of a service have worked in the first run. It returns
+// a set-up error if one of two common mistakes explains that: the replicas use the same identity, so
+// that each takes the lock for its own, or --work also matches something that a standby does.
+// Otherwise it returns nil.
 func (g *group) explainTwoWorkers(r *executor.Result) error {
 	contender := g.replicas[script.Contender]
-	host, _ := os.Hostname() // without one, nothing contains it
+	host, _ := os.Hostname() // after an error, host is "" and is not searched for
+	// Find the identity of each replica: the holder that it writes to a Lease, or else the host's
+	// name if that occurs in its requests.
 	identities := [2]string{}
 	for _, q := range r.Requests {
 		if q.Background || g.requests.attempts(q) {
@@ -188,14 +265,19 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 		if q.TookEffect() > 0 && q.Lease > 0 {
 			identities[q.Client] = cmp.Or(holder.FindString(q.Text), identities[q.Client])
 		}
-		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, func(c rune) bool { return strings.ContainsRune(` ='",`, c) }), host) {
+		isSeparator := func(c rune) bool { return strings.ContainsRune(` ='",`, c) }
+		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, isSeparator), host) {
 			identities[q.Client] = cmp.Or(identities[q.Client], host)
 		}
 	}
 	if identities[0] != "" && identities[0] == identities[1] {
-		return g.failure(contender, "the replicas collide on the identity %s, since they share a host; give each its own with {name}", identities[0])
+		return g.failure(contender, "the replicas collide on the identity %s, since they share a host; "+
+			"give each its own with {name}", identities[0])
 	}
-	// Replicas that both work do the same. A line that only one of them repeats belongs to its role.
+
+	// Count each kind of work for each replica. If both replicas really worked, they would print the
+	// same kinds of lines. A kind that one replica repeats and the other never prints shows that they
+	// have different roles, as when --work matches both "leading" and "not leading".
 	kinds := map[string]*[2]int{}
 	for _, e := range r.History {
 		if kind := kindOfWork(e); e.Op == history.OpWork {
@@ -213,7 +295,9 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 	return nil
 }
 
-// kindOfWork returns what the repetitions of a unit of work have in common.
+// kindOfWork returns the text of a unit of work without the parts that change from one unit to the
+// next: the reply is removed, and each word with a digit becomes #. For example, "tick 17" and "tick
+// 18" are both of the kind "tick #".
 func kindOfWork(e history.Event) string {
 	text, _, _ := strings.Cut(e.Detail, arrow)
 	return varying.ReplaceAllString(text, "#")

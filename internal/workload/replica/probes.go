@@ -1,5 +1,8 @@
 package replica
 
+// This file lists the probes of an application with a leader. A probe here is only a description: a
+// fault, the step at which the fault begins, and a reaction. steps.go plays the probes.
+
 import (
 	"fmt"
 	"slices"
@@ -12,33 +15,47 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The scripts.
+// The values of script.Probe.Script for an application, with a leader or with tasks. They say how the
+// replicas start.
 const (
-	// InTurn starts the second replica once the first works.
+	// InTurn starts one replica, and starts the others once the first works. Every probe with a fault
+	// uses InTurn.
 	InTurn = "in-turn"
-	// Together starts three replicas, and lets their first requests reach the server at once. It has no fault.
+	// Together starts three replicas, and lets their first requests reach the server at the same
+	// moment, to provoke a race. It has no fault.
 	Together = "together"
 )
 
-// The steps of InTurn, by what their fault hits: the server, or the victim in some role.
+// The steps at which a fault can begin, for an application with a leader. They are the values of
+// script.Point.Step, and the first part of a probe's name, as in "leader/0/partition".
 const (
+	// Starting means that the fault hits the victim while it starts and takes a free lock.
 	Starting = "starting"
-	Takeover = "takeover" // like Starting, but a dead leader has left its lock behind
-	Leader   = "leader"
-	Standby  = "standby"
-	Server   = "server"
+	// Takeover is like Starting, but a leader has crashed before and left its expired lock behind.
+	Takeover = "takeover"
+	// Leader means that the fault hits the victim while it is the leader.
+	Leader = "leader"
+	// Standby means that the fault hits the victim while another replica is the leader.
+	Standby = "standby"
+	// Server means that the fault hits the server. An application with tasks has this step too.
+	Server = "server"
 )
 
-// classIndex is the Index of a script.Point in the steps Leader and Standby, if its fault is at requests.
+// classIndex gives the script.Point.Index for a fault that hits a class of requests in the step
+// Leader or Standby. The index is the number in the probe's name: "leader/1/error-reply" hits the
+// lock's requests. A fault that begins between requests has the index 0.
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
-// Terminated is the reaction of a supervisor to a paused replica: it sends SIGTERM.
+// Terminated is the reaction in which the victim gets SIGTERM while the fault holds it up, as a hung
+// process would from its supervisor. The fault then ends, so that the victim can shut down.
 const Terminated script.Reaction = "terminate"
 
-// Probes returns the probes of running replicas: every effect that a real server can have, at every target, and with
-// every trigger. Simpler faults come first.
+// Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
+// Standby and Server. They cover every effect that can be injected with a real server, at every
+// target and with every trigger that suits the effect. work is the application's profile, and lease
+// is the length of its lease. Probes with simpler faults come first.
 func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
-	// These three have the shortest stories.
+	// These three effects go first, because their findings are the easiest to understand.
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
 	others := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return slices.Contains(simplest, e) })
 	for _, effect := range append(simplest, others...) {
@@ -46,10 +63,12 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: amount(info, lease)}
 		switch {
 		case live.Lacks(nil).Check(f) != nil:
+			// The effect cannot be injected with a real server, even if the run lacks nothing.
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, Server, history.Traffic{})...)
-		case work.Job: // its rivals do not stand by for long
+		case work.Job:
+			// A job gets no probes in the step Standby, because its replicas stand by only briefly.
 			probes = append(probes, probesOf(f, Leader, work.Leader)...)
 		default:
 			probes = slices.Concat(probes, probesOf(f, Leader, work.Leader), probesOf(f, Standby, work.Standby))
@@ -58,7 +77,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	return probes
 }
 
-// amount returns the size in which an effect is probed.
+// amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
+// or the offset of a clock. It returns 0 for an effect that needs no amount.
 func amount(info fault.Info, lease time.Duration) int64 {
 	switch {
 	case info.MinAmount == 0:
@@ -72,17 +92,24 @@ func amount(info fault.Info, lease time.Duration) int64 {
 	case info.Span == fault.Instant:
 		return int64(timing.LeaderClockShift(lease))
 	}
-	// A clock that was ahead would go back when the fault ends, and stop a scheduler for longer than the probe lasts.
+	// A temporary offset sets the clock behind. A clock that was set ahead would jump back when the
+	// fault ends, and a program that schedules its work by that clock would then sleep for longer
+	// than the probe lasts.
 	return -int64(timing.LeaderClockShift(lease))
 }
 
-// probesOf returns a probe for each trigger of f in a step, given what its target sends.
+// probesOf returns the probes of the fault f in one step: one probe for each trigger and reaction
+// that suits f. sends says which classes of requests the target keeps sending in that step, because a
+// fault at any other class would never fire.
 func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
 	add := func(index int, t fault.Trigger, r script.Reaction) {
 		f.Trigger = t
-		probes = append(probes, script.Probe{Script: InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r})
+		probes = append(probes, script.Probe{
+			Script: InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r,
+		})
 	}
 	info := fault.Describe(f.Effect)
+	// Add the probes in which the fault begins between requests.
 	if !info.OnMessage() {
 		add(0, fault.Trigger{}, script.Stays)
 	}
@@ -92,31 +119,48 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	if info.Impact == fault.Pauses {
 		add(0, fault.Trigger{}, Terminated)
 	}
-	sent := map[fault.Class]bool{fault.LockRequests: sends.Lock, fault.WorkRequests: sends.Work, fault.AllRequests: sends.Lock && sends.Work}
+	// Add the probes in which the fault hits requests. AllRequests differs from the other two classes
+	// only if the target sends both.
+	sent := map[fault.Class]bool{
+		fault.LockRequests: sends.Lock,
+		fault.WorkRequests: sends.Work,
+		fault.AllRequests:  sends.Lock && sends.Work,
+	}
 	for _, class := range []fault.Class{fault.LockRequests, fault.WorkRequests, fault.AllRequests} {
 		switch {
 		case !sent[class]:
 		case info.OnMessage():
 			add(classIndex[class], fault.Trigger{Class: class, Every: true}, script.Stays)
-		case info.Moments != nil && class != fault.AllRequests: // the first of all is the first of one class
+		case info.Moments != nil && class != fault.AllRequests:
+			// An effect on the whole replica, such as a crash, begins when the server has applied the
+			// next request of the class. AllRequests would add nothing, because the next request of
+			// all is also the next request of one of the other two classes.
 			add(classIndex[class], fault.Trigger{Class: class, Moment: fault.Applied, Nth: 1}, script.Stays)
 		}
 	}
 	return probes
 }
 
-// breaksConnections reports whether f does harm to running replicas however short it is. It is then brief, unless the
-// reaction is script.Long. Any other fault lasts for as long as a takeover may take.
+// breaksConnections reports whether f breaks the connections of replicas that keep running, as a
+// disconnect, a restart of the server or a failover does. Such a fault does its harm however short it
+// is, so it is probed twice: briefly, and for a long time with the reaction script.Long.
 func breaksConnections(f fault.Fault) bool {
 	return f.Span() == fault.Recovering && f.Impact() != fault.Kills
 }
 
-// StartProbes returns the probes of a replica that starts. It is cut off, or at one of the given requests of its lock it
-// is overtaken, crashes, or misses the reply. A job is also overtaken by a whole run of another.
+// StartProbes returns the probes of the step Starting. requests has a trigger for each of the lock's
+// requests that a replica sends when it starts.
+//
+// In one probe, the victim is cut off from the server from the beginning. Each of the requests then
+// gets three probes: the request is delayed while the contender tries to take the lock, the
+// connection is reset before the reply, or the victim crashes once the request has been applied. If
+// the program is a job, a fourth probe delays the request until the contender has done a whole run.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
-		probes = append(probes, script.Probe{Script: InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r})
+		probes = append(probes, script.Probe{
+			Script: InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r,
+		})
 	}
 	add(0, fault.Partition, fault.Trigger{}, script.Stays)
 	for i, t := range requests {
@@ -131,7 +175,9 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	return probes
 }
 
-// TakeoverProbes returns the probes of a replica that is overtaken at one of the requests with which it takes a stale lock.
+// TakeoverProbes returns the probes of the step Takeover. requests has a trigger for each request
+// with which a replica takes over the expired lock of a dead leader. Each probe delays one of these
+// requests while the contender tries to take the lock, to show whether the takeover is atomic.
 func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 	for _, p := range StartProbes(requests, false) {
 		if p.Reaction == script.CutsIn {
@@ -142,7 +188,9 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 	return probes
 }
 
-// validate returns an error if p is no probe of an application whose faults begin in the given steps.
+// validate returns an error if p cannot be played with an application. The script must be InTurn or
+// Together. If p has a fault, the script must be InTurn, the fault must begin in one of the given
+// steps, and its target must be the victim or the server.
 func validate(p script.Probe, steps ...string) error {
 	known := p.Script == InTurn || p.Script == Together
 	if p.HasFault() {
@@ -154,7 +202,9 @@ func validate(p script.Probe, steps ...string) error {
 	return nil
 }
 
-// aimsAtTakeover reports whether the fault of p keeps the leader from its lock, so that a standby may take over.
+// aimsAtTakeover reports whether the fault of p kills the leader or keeps it from renewing its lock,
+// so that a standby is expected to take over. A fault that hits only requests other than the lock's
+// does neither.
 func aimsAtTakeover(p script.Probe) bool {
 	info := fault.Describe(p.Fault.Effect)
 	stops := info.Blocks || info.Impact == fault.Kills

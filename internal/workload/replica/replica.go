@@ -1,5 +1,8 @@
 package replica
 
+// This file supervises one replica. It starts the replica's processes, and turns their output and
+// their exits into events of the history.
+
 import (
 	"cmp"
 	"context"
@@ -19,49 +22,84 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
-// A journal passes the events of a probe's replicas on to its history.
+// A journal holds what the replicas of one probe share in order to write events to the probe's
+// history.
 type journal struct {
-	d       *executor.Driver
+	// d is the executor's driver, which keeps the probe's clock and history, and injects faults.
+	d *executor.Driver
+	// secrets masks the passwords and keys in text that goes into the history.
 	secrets *redact.Redactor
-	work    *regexp.Regexp // matches the lines that are work; nil if none is
-	tasks   *taskTracker   // nil unless the application has tasks
+	// work matches the lines of output that are units of work. It is nil if the application has
+	// tasks, or if only requests count as work.
+	work *regexp.Regexp
+	// tasks follows the application's tasks. It is nil for an application with a leader.
+	tasks *taskTracker
 
-	mu       sync.Mutex // also guards the state of each replica
+	// mu guards the calls of advances, tasks.log, the state of each replica, and group.load.
+	mu sync.Mutex
+	// advances reports whether an event shows the application making progress; see
+	// history.Work.Progress. It remembers earlier events, so it must be called for each event in
+	// turn.
 	advances func(history.Event) bool
 }
 
-// A state is what a replica has done so far.
+// A state sums up what a replica has done so far, in all its processes. Times count from the start of
+// the probe, and are 0 if the event has not happened yet.
 type state struct {
-	units, lines, exits int
-	// failures counts the exits with an error.
+	// units counts the units of work, or the tasks that the replica has begun.
+	units int
+	// lines counts the lines of output that are not work.
+	lines int
+	// exits counts the processes that have ended, for any reason.
+	exits int
+	// failures counts the processes that have exited with an error.
 	failures int
-	// started is when its last process did, and asked when it last sent a request of its lock.
-	started, asked time.Duration
-	// progress is the time of its last unit of work, or of its exit if that counts as one.
+	// started is when the replica's latest process started.
+	started time.Duration
+	// asked is when the replica last sent one of the lock's requests.
+	asked time.Duration
+	// progress is when the replica last did a unit of work or began a task. The successful exit of a
+	// job that has nothing left to do counts too.
 	progress time.Duration
 }
 
-// A replica is a world.Client that supervises a program: while that is wanted, it starts it again whenever it has exited.
+// A replica supervises one copy of the program, much as systemd would. While the program is wanted,
+// the replica starts a new process whenever the previous process has exited. It implements
+// world.Client.
 type replica struct {
 	*journal
-	state   state
-	index   int
-	host    world.Host
-	command []string
-	env     *environment
-	delay   time.Duration // between an exit and the next start
+	state   state         // guarded by journal.mu
+	index   int           // the replica's client number in the history and in the log of requests
+	host    world.Host    // starts processes so that the replica's faults reach them
+	command []string      // the program and its arguments, with the placeholders still in them
+	env     *environment  // the values of the placeholders, and the program's variables
+	delay   time.Duration // the time from the exit of a process to the start of the next process
 
-	starting sync.Mutex // held while a process starts
-	wanted   atomic.Bool
-	wake     chan struct{}                // has room for one
-	process  atomic.Pointer[live.Process] // the latest
-	killed   atomic.Int64                 // when that was, or 0
+	// starting is held while a process starts, so that a crash cannot miss the new process.
+	starting sync.Mutex
+	// wanted reports whether the program should run. Clearing it prevents the next start, but does
+	// not end the current process.
+	wanted atomic.Bool
+	// wake tells Run that wanted has been set. It has a buffer of one, so that no signal is lost.
+	wake chan struct{}
+	// process is the latest process, which may have exited. It is nil before the first start.
+	process atomic.Pointer[live.Process]
+	// killed is when a crash fault killed the latest process, in nanoseconds since the start of the
+	// probe. It is 0 if the process has not been killed.
+	killed atomic.Int64
 }
 
-// The times after which a service is started again, and a job or the load. A job's rivals must try late in its work too.
-const restartDelay, repeatDelay = time.Second, 200 * time.Millisecond
+const (
+	// restartDelay is the time from the exit of a service to its next start.
+	restartDelay = time.Second
+	// repeatDelay is the time from the exit of a job, or of the load, to its next start. It is short
+	// because a job that finds the lock held may exit at once, and must try again while the holder is
+	// still working. Otherwise a lock that ends before the work does would go unnoticed.
+	repeatDelay = 200 * time.Millisecond
+)
 
-// start makes the program run from now on.
+// start asks Run to start the program, and to restart it after each exit. It does not wait for the
+// process to start.
 func (r *replica) start() {
 	r.wanted.Store(true)
 	select {
@@ -70,7 +108,8 @@ func (r *replica) start() {
 	}
 }
 
-// Crash implements world.Client. The program stays down until start.
+// Crash implements world.Client. The world calls it just before it kills the replica's process. The
+// program then stays down until start is called.
 func (r *replica) Crash() {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -78,7 +117,8 @@ func (r *replica) Crash() {
 	r.killed.Store(int64(r.d.Now()))
 }
 
-// Run implements world.Client.
+// Run implements world.Client. It runs one process after another whenever the program is wanted,
+// until ctx ends.
 func (r *replica) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -94,10 +134,12 @@ func (r *replica) Run(ctx context.Context) {
 	}
 }
 
-// portInUse matches what programs say if their port is taken.
+// portInUse matches the error that a program prints if it cannot listen on a port because the port is
+// taken.
 var portInUse = regexp.MustCompile(`(?i)address already in use|EADDRINUSE`)
 
-// runOnce runs one process, and notes its exit.
+// runOnce starts one process, waits for its exit, and adds the exit to the history. It returns an
+// error only if the probe cannot go on; a process that fails is merely recorded.
 func (r *replica) runOnce(ctx context.Context) error {
 	said := new(lastWords)
 	p, err := r.launch(said)
@@ -108,18 +150,24 @@ func (r *replica) runOnce(ctx context.Context) error {
 	<-p.Done()
 	e := history.Event{Op: history.OpExit, Phase: history.OK, Detail: "exits"}
 	if killed := r.killed.Load(); killed > 0 && p.Result() != nil {
-		e.At, e.Phase, e.Detail = killed, history.Info, "is killed"
+		// A fault has killed the process, so the exit is not the program's failure.
+		e.At = killed
+		e.Phase = history.Info
+		e.Detail = "is killed"
 	} else if p.Result() != nil {
-		e.Phase, e.Detail = history.Fail, strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said), ": ")
+		e.Phase = history.Fail
+		e.Detail = strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said), ": ")
 	}
 	r.note(e)
 	if e.Phase == history.Fail && portInUse.MatchString(p.Output()) {
-		return setupError("the replicas collide on a port; give each its own with {free-port}, or turn that listener off%s", lastOutput("program", p))
+		return setupError("the replicas collide on a port; give each its own with {free-port}, or turn that listener off%s",
+			lastOutput("program", p))
 	}
 	return nil
 }
 
-// launch starts a process, unless none is wanted any more.
+// launch starts a process, and arranges for the lines that it prints to be added to the history and
+// to said. If the program is no longer wanted, launch returns neither a process nor an error.
 func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -131,11 +179,12 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 		return nil, err
 	}
 	r.note(history.Event{Op: history.OpStart, Phase: history.Info, Detail: "starts"})
+	// A private key spans several lines, so masking it takes a filter that sees all lines in order.
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {
 		e := history.Event{Op: history.OpOutput, Phase: history.Info, Detail: keys.Line(line)}
 		if r.tasks != nil && r.noteTask(0, line) != "" {
-			return
+			return // the line begins or ends a task, and noteTask has recorded it
 		}
 		if r.work != nil && r.work.MatchString(line) {
 			e.Op = history.OpWork
@@ -156,16 +205,23 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	return p, nil
 }
 
-// maxLines is how many lines of output are kept of each replica, and of the load.
+// maxLines is how many lines of ordinary output are kept of each replica, and of the load. A program
+// may print without end, so later lines are dropped.
 const maxLines = 5000
 
-// note adds an event of r to the history, at the current time unless it has one.
+// note adds an event of r to the history, and updates r.state. If e.At is 0, the event gets the
+// current time. To keep the history small, note drops a unit of work that closely follows the
+// previous unit, and any output beyond maxLines.
 func (r *replica) note(e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e.At, e.Client = cmp.Or(e.At, int64(r.d.Now())), r.index
-	// A program may print without end. Work that follows so closely adds nothing, nor does its later output.
-	const workEvery, maxText = limits.WorkSlack / 10, 200
+	e.At = cmp.Or(e.At, int64(r.d.Now()))
+	e.Client = r.index
+	// workEvery is the least time between two recorded units of work. Closer units would tell the
+	// checker nothing, because it trusts the time of a unit only to within WorkSlack.
+	const workEvery = limits.WorkSlack / 10
+	// maxText is how many bytes of an event's text are kept.
+	const maxText = 200
 	s := &r.state
 	switch e.Op {
 	case history.OpStart:
@@ -201,7 +257,8 @@ func (r *replica) note(e history.Event) {
 	r.d.Notify()
 }
 
-// status returns the state of r. A lock without a server counts as asked for when the program starts.
+// status returns a copy of r.state. If there is no server, the lock may send no request that can be
+// seen, so the replica counts as having asked for the lock when its process started.
 func (r *replica) status() state {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -211,9 +268,11 @@ func (r *replica) status() state {
 	return r.state
 }
 
-// runs reports whether r has a process, or the children of one.
+// runs reports whether the latest process of r is still running. After a fault that kills only the
+// main process, runs stays true until the children of that process have exited too.
 func (r *replica) runs() bool {
-	r.starting.Lock() // a process may print before launch has stored it
+	// Wait for a start in progress, because a new process may work before launch has stored it.
+	r.starting.Lock()
 	defer r.starting.Unlock()
 	p := r.process.Load()
 	if p == nil {
@@ -227,14 +286,19 @@ func (r *replica) runs() bool {
 	}
 }
 
-// unconnected reports whether r has a proxy, and has not used it.
+// unconnected reports whether r has a proxy to the server, but none of its processes has ever
+// connected to the proxy.
 func (r *replica) unconnected() bool { return r.d.HasServer() && !r.host.Connected() }
 
+// setupError returns an error that blames the user's command or flags, rather than the program's
+// lock. It wraps executor.ErrSetup.
 func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", executor.ErrSetup, fmt.Sprintf(format, args...))
 }
 
-// lastOutput returns the last lines of p for an error message. p may be nil.
+// lastOutput returns the last lines that p has printed, under a heading, for the end of an error
+// message. whose names p in the heading, as in "program". The result is "" if p is nil or has printed
+// nothing.
 func lastOutput(whose string, p *live.Process) string {
 	const shown = 8
 	if p == nil || p.Output() == "" {

@@ -1,5 +1,8 @@
 package replica
 
+// This file finds the passwords and keys in an application's commands and variables, so that they can
+// be masked in histories and reports.
+
 import (
 	"strings"
 
@@ -7,10 +10,14 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// secretsOf adds the secrets in the commands and variables of a to those of this process, and returns them all.
+// secretsOf adds the secrets in the commands and variables of a to the Redactor of this process, and
+// returns that Redactor.
 func secretsOf(a *subjects.Application) *redact.Redactor {
 	secrets := redact.FromProcess()
-	lines := append([]string{a.Setup, a.Load, ""}, a.Command...) // a word may be a script
+	// Search each word of the command as a command line of its own, because a word may be a shell
+	// script. Also search the command as a whole, which is put together in lines[2], because a flag
+	// and its secret value may be separate words.
+	lines := append([]string{a.Setup, a.Load, ""}, a.Command...)
 	for _, word := range a.Command {
 		if strings.Contains(word, " ") {
 			word = `"` + word + `"`
@@ -28,28 +35,41 @@ func secretsOf(a *subjects.Application) *redact.Redactor {
 	return secrets
 }
 
-// withoutPlaceholders masks the placeholders in text, which are no secrets. It drops those of ports, because a
-// word in the place of a port would be taken for a password.
+// withoutPlaceholders replaces each placeholder in text by redact.Mask, so that a placeholder such as
+// {password} is not itself taken for a secret. A placeholder for a port is removed together with its
+// colon instead, because a word after the colon of a URL would be taken for a password.
 func withoutPlaceholders(text string) string {
 	text = strings.NewReplacer(":{port}", "", ":{free-port}", "").Replace(text)
 	return placeholder.ReplaceAllString(text, redact.Mask)
 }
 
-// WithoutSecrets returns a copy of a for reports, in which redact.Mask replaces each secret. Of a variable whose
-// whole value is secret only the name remains, so a replay takes the value from its environment.
+// WithoutSecrets returns a copy of a that may be shown in reports and saved in files: each secret is
+// replaced by redact.Mask. If the whole value of an --env variable is secret, only the variable's
+// name is kept, so that a replay takes the value from the environment in which it runs.
 func WithoutSecrets(a *subjects.Application) *subjects.Application {
 	secrets := secretsOf(a)
 	mask := func(text string) string {
-		// Without its placeholders as secrets, the text may have none.
+		// If the text has no secret outside its placeholders, keep it as it is. Masking it could hide
+		// a placeholder that stands where a password would.
 		if bare := withoutPlaceholders(text); secrets.String(bare) == bare {
 			return text
 		}
 		return secrets.String(text)
 	}
-	shown := &subjects.Application{Work: a.Work, Task: a.Task, Done: a.Done, Delivery: a.Delivery, TTL: a.TTL, Setup: mask(a.Setup), Load: mask(a.Load)}
+	shown := &subjects.Application{
+		Work:     a.Work,
+		Task:     a.Task,
+		Done:     a.Done,
+		Delivery: a.Delivery,
+		TTL:      a.TTL,
+		Setup:    mask(a.Setup),
+		Load:     mask(a.Load),
+	}
 	for _, pattern := range []*string{&shown.Work, &shown.Task, &shown.Done} {
 		if secrets.String(*pattern) != *pattern {
-			*pattern = "(" + redact.Mask + ")" // a part of it may not be a valid pattern
+			// Replace the whole pattern, because masking only a part might leave an invalid regular
+			// expression. The parentheses are the group that --task and --done must have.
+			*pattern = "(" + redact.Mask + ")"
 		}
 	}
 	for _, word := range a.Command {
@@ -59,9 +79,9 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 		name, value, _ := strings.Cut(variable, "=")
 		bare := withoutPlaceholders(value)
 		switch masked := secrets.String(bare); {
-		case masked == bare:
+		case masked == bare: // the value has no secret
 			shown.Env = append(shown.Env, variable)
-		case masked == redact.Mask && bare == value:
+		case masked == redact.Mask && bare == value: // the whole value is a secret
 			shown.Env = append(shown.Env, name)
 		default:
 			shown.Env = append(shown.Env, name+"="+masked)

@@ -1,5 +1,9 @@
 package replica
 
+// This file lists the environment variables by which programs usually find each kind of server.
+// newEnvironment points the variables of the store under test at a replica's proxy, and the variables
+// of all other stores at a closed port.
+
 import (
 	"encoding/json"
 	"os"
@@ -10,28 +14,38 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
+// kubernetes is the name of the Kubernetes backend.
 const kubernetes = "kubernetes"
 
-// A store says how programs usually find a kind of server. Its variables are NAME=VALUE, with placeholders.
+// A store says how programs usually find one kind of server. Its variables and settings have the form
+// NAME=VALUE, and the values may contain placeholders such as {address}.
 type store struct {
+	// url is the template for the placeholder {url}.
 	url string
-	// variables decide which server a program reaches. They are always set, because a loader of .env files fills in
-	// only those that are not, and because clients default to localhost.
+	// variables decide which server a program reaches. They are set even if another store is under
+	// test, because an unset variable could lead to the user's own server in two ways: a loader of
+	// .env files would fill it in, or the client would default to localhost.
 	variables []string
-	// settings are set only if this is the store under test.
+	// settings are further variables, such as a user name. They are set only if this store is under
+	// test.
 	settings []string
 }
 
-// awsVariables have made-up keys, so that a client which ignores the endpoint is refused by AWS.
+// awsVariables are the variables that DynamoDB and S3 share. They have made-up keys and hide the
+// user's configuration files, so that AWS itself refuses a client that ignores the endpoint.
 var awsVariables = []string{
 	"AWS_ENDPOINT_URL={url}", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
 	"AWS_ACCESS_KEY_ID={user}", "AWS_SECRET_ACCESS_KEY={password}",
-	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull, // Java finds the real home without HOME
+	// An empty HOME does not hide these files from Java, which finds the real home directory without
+	// HOME.
+	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
 }
 
+// sqlVariables are the variables that PostgreSQL and MariaDB share, such as DATABASE_URL.
 var sqlVariables = with(named("DATABASE", "DB"), "SQLALCHEMY_DATABASE_URI={url}")
 
-// named returns the variables that programs commonly derive from the names of a store, such as REDIS_URL.
+// named returns the variables that programs commonly derive from the names of a store. For the name
+// REDIS, they are REDIS_URL, REDIS_HOST, REDIS_PORT and so on.
 func named(names ...string) (variables []string) {
 	for _, name := range names {
 		for _, suffix := range []string{
@@ -43,57 +57,87 @@ func named(names ...string) (variables []string) {
 	return variables
 }
 
+// with returns a new slice with the elements of shared followed by those of more.
 func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
-// stores has the store of each backend, by the first word of its name, and some servers that are no backends.
+// stores maps a kind of server to its store. The kind of a backend is its name up to the first
+// hyphen.
 var stores = map[string]store{
 	"consul":   {url: "http://{address}", variables: with(named("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
 	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
-	"dynamodb": {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}")},
-	"etcd":     {url: "http://{address}", variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}")},
-	kubernetes: {
-		url: "https://{address}", variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
-		settings: []string{"POD_NAMESPACE={namespace}"},
+	"dynamodb": {
+		url:       "http://{address}",
+		variables: with(awsVariables, "AWS_ENDPOINT_URL_DYNAMODB={url}", "LOCKPROOF_DYNAMODB_ENDPOINT={url}"),
 	},
-	"mariadb": {url: "mysql://{user}:{password}@{address}/{namespace}", variables: with(
-		slices.Concat(sqlVariables, named("MYSQL", "MARIADB")), "MYSQL_TCP_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
-	), settings: []string{"MYSQL_USER={user}", "MYSQL_PASSWORD={password}", "MYSQL_PWD={password}"}},
+	"etcd": {
+		url:       "http://{address}",
+		variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"),
+	},
+	kubernetes: {
+		url:       "https://{address}",
+		variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
+		settings:  []string{"POD_NAMESPACE={namespace}"},
+	},
+	"mariadb": {
+		url: "mysql://{user}:{password}@{address}/{namespace}",
+		variables: with(slices.Concat(sqlVariables, named("MYSQL", "MARIADB")),
+			"MYSQL_TCP_PORT={port}", "MYSQL_UNIX_PORT="+os.DevNull,
+		),
+		settings: []string{"MYSQL_USER={user}", "MYSQL_PASSWORD={password}", "MYSQL_PWD={password}"},
+	},
 	"mongodb": {url: "mongodb://{address}/?directConnection=true", variables: named("MONGODB", "MONGO")},
 	"nats":    {url: "nats://{address}", variables: named("NATS")},
 	"postgres": {
 		url: "postgresql://{user}@{address}/postgres?sslmode=disable",
 		variables: with(slices.Concat(sqlVariables, named("POSTGRES", "POSTGRESQL")), "LOCKPROOF_POSTGRES_URL={url}",
-			"PGHOST={host}", "PGPORT={port}", // some drivers refuse PGHOSTADDR and PGSERVICE, even if they are empty
+			// PGHOSTADDR and PGSERVICE are left unset, because some drivers refuse to start if either
+			// is set, even to an empty value.
+			"PGHOST={host}", "PGPORT={port}",
 		),
 		settings: []string{"PGUSER={user}", "PGDATABASE=postgres", "PGSSLMODE=disable"},
 	},
-	"redis": {url: "redis://{address}/0", variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
-		"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=", // any value would turn results on
-	)},
+	"redis": {
+		url: "redis://{address}/0",
+		variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
+			// CELERY_RESULT_BACKEND is empty, because any other value would make Celery store the
+			// results of tasks, which the program may not do otherwise.
+			"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=",
+		),
+	},
 	"s3":        {url: "http://{address}", variables: with(awsVariables, "AWS_ENDPOINT_URL_S3={url}")},
 	"zookeeper": {url: "zk://{address}", variables: with(named("ZOOKEEPER"), "ZOOKEEPER_HOSTS={address}")},
 
-	"amqp":  {url: "amqp://{address}/", variables: named("AMQP", "RABBITMQ")},
-	"aws":   {url: "http://{address}", variables: []string{"AWS_ENDPOINT_URL_SNS={url}", "AWS_ENDPOINT_URL_SQS={url}", "AWS_ENDPOINT_URL_STS={url}"}},
+	// These servers are not backends. They are listed so that their variables lead to closedAddress.
+	"amqp": {url: "amqp://{address}/", variables: named("AMQP", "RABBITMQ")},
+	"aws": {
+		url:       "http://{address}",
+		variables: []string{"AWS_ENDPOINT_URL_SNS={url}", "AWS_ENDPOINT_URL_SQS={url}", "AWS_ENDPOINT_URL_STS={url}"},
+	},
 	"kafka": {variables: []string{"KAFKA_BOOTSTRAP_SERVERS={address}", "KAFKA_BROKERS={address}"}},
 	"vault": {url: "http://{address}", variables: []string{"VAULT_ADDR={url}"}},
 }
 
-// storeOf returns the store of a backend. It is the zero store if the kind of server is unknown.
+// storeOf returns the store of a backend. It returns the zero store if the kind of server is unknown,
+// as it is for a backend such as tcp://db:5432.
 func storeOf(backendName string) store {
 	kind, _, _ := strings.Cut(backendName, "-")
 	return stores[kind]
 }
 
-// closedAddress stands for every server but the one under test. Its port belongs to an obsolete protocol, and
-// unlike a port that is merely free, it is never given to another probe.
+// closedAddress is an address at which nothing listens. Programs get it for every store other than
+// the one under test. Port 1 belongs to an obsolete protocol, and unlike a port that merely happens
+// to be free, it is never given to the server of another probe.
 const (
 	closedHost, closedPort = "127.0.0.1", "1"
 	closedAddress          = closedHost + ":" + closedPort
 )
 
-// kubeconfig returns a file whose only cluster is at address if the backend can be one, and otherwise at closedAddress.
-// It names caFile for the server's roots: some clients cannot read them inline, and client-go refuses to get both.
+// kubeconfig returns the contents of a kubeconfig file with a single cluster. The cluster is at
+// address if the backend may be a Kubernetes API server, and otherwise at closedAddress.
+//
+// If the server uses TLS, the file refers to caFile for the root certificates, and the caller must
+// write caFile. The certificates are not included in the kubeconfig file, because some clients cannot
+// read them there, and client-go rejects a file that has both forms.
 func kubeconfig(backendName, address, namespace, caFile string, access subjects.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}
@@ -104,7 +148,7 @@ func kubeconfig(backendName, address, namespace, caFile string, access subjects.
 		cluster = object{"server": "http://" + address}
 	}
 	listOf := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }
-	file, _ := json.Marshal(object{ // these types cannot fail
+	file, _ := json.Marshal(object{ // maps, slices and strings always marshal without an error
 		"apiVersion": "v1", "kind": "Config", "current-context": "locksim",
 		"clusters": listOf("cluster", cluster), "users": listOf("user", object{"token": access.Token}),
 		"contexts": listOf("context", object{"cluster": "locksim", "user": "locksim", "namespace": namespace}),

@@ -1,5 +1,9 @@
 package replica
 
+// This file has the first run of an application with tasks. The run has no fault. It serves to
+// measure the profile, from which all later probes take their timing, and to find mistakes in the
+// user's patterns and load. The file ends with functions that tell what a fault did to a task.
+
 import (
 	"cmp"
 	"slices"
@@ -11,15 +15,21 @@ import (
 	"github.com/lockproof/lockproof/internal/limits"
 )
 
-// sampleTasks is how many tasks show what a program usually does.
+// sampleTasks is how many tasks are enough to show what a program usually does.
 const sampleTasks = 10
 
-// firstTaskRun is like firstRun, for an application with tasks. It sets the probe's profile.
+// firstTaskRun is the script of the first run of an application with tasks. It starts the replicas,
+// watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
+// in the set-up, it stops the script with a set-up error.
 func (g *group) firstTaskRun() {
+	// Let one replica run alone at first. It has no rival, so the classifier can learn from its
+	// replies which of them are ordinary results.
 	first := g.replicas[0]
 	g.startFirst(firstUnits)
 	g.learnSubmissions()
-	g.requests.learns = false // from now on, the first replica may lose a race
+	// Stop that learning before the others start, because from then on a reply such as 0 may mean
+	// that the first replica has lost the race for a task.
+	g.requests.learns = false
 	g.startOthers(g.measureTasks().Every.D())
 	g.wait(max(3*time.Second, limits.TaskMargin(g.params())))
 	g.awaitTasks(sampleTasks)
@@ -29,6 +39,7 @@ func (g *group) firstTaskRun() {
 	if g.app.Done != "" && !g.poll(firstStartLimit, ended) {
 		g.stop(g.failure(first, "no task was done within a minute; check --done"))
 	}
+	// Try again to learn how the load prints IDs, in case the first few tasks were not enough.
 	g.learnSubmissions()
 	if why := g.explainTasks(); why != "" {
 		g.stop(g.failure(first, "%s", why))
@@ -37,15 +48,18 @@ func (g *group) firstTaskRun() {
 	g.drain()
 }
 
-// measureTasks returns what the tasks so far say about the application.
+// measureTasks returns the profile that the tasks and requests so far give.
 func (g *group) measureTasks() (m history.Work) {
 	requests := g.d.Log(0)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m.AmbiguousWork, m.Tasks = g.secrets.String(g.requests.learned()), history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
+	m.AmbiguousWork = g.secrets.String(g.requests.learned())
+	m.Tasks = history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
 	if g.load.submits != nil {
-		m.Tasks.Submits, m.Tasks.Ignored = g.load.submits.String(), g.load.ignored()
+		m.Tasks.Submits = g.load.submits.String()
+		m.Tasks.Ignored = g.load.ignored()
 	}
+	// Measure only the first run of each task that has begun.
 	var runs []*history.TaskRun
 	for _, t := range g.tasks.log.Tasks {
 		runs = append(runs, t.Runs[:min(1, len(t.Runs))]...)
@@ -53,6 +67,7 @@ func (g *group) measureTasks() (m history.Work) {
 	if len(runs) == 0 {
 		return m
 	}
+	// Find the longest time between the beginnings of two consecutive tasks, and the longest task.
 	slices.SortFunc(runs, func(a, b *history.TaskRun) int { return cmp.Compare(a.From, b.From) })
 	for i, r := range runs {
 		m.Every = max(m.Every, history.Duration(r.From-runs[max(0, i-1)].From))
@@ -61,31 +76,41 @@ func (g *group) measureTasks() (m history.Work) {
 		}
 	}
 	process := runs[0].Process
-	m.Startup, m.Job = history.Duration(runs[0].From-process.From), process.To != history.Forever && !process.Failed
+	m.Startup = history.Duration(runs[0].From - process.From)
+	// The program is a job if the process that took the first task has exited successfully, as a cron
+	// job does. If other processes of a job have failed, they are assumed to have found the lock
+	// held.
+	m.Job = process.To != history.Forever && !process.Failed
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.replicas, func(r *replica) bool { return r.state.failures > 0 })
 	g.measureRequests(&m.Tasks, requests, runs)
 	return m
 }
 
-// explainTasks says what is wrong with the patterns or the load, if the tasks so far show that. Otherwise it returns "".
+// explainTasks looks in the tasks so far for signs of a mistake in --task, --done or --load. It
+// returns a message for the user, or "" if it finds no mistake.
 func (g *group) explainTasks() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var begun, repeated []*history.Task
+	var begun []*history.Task    // the tasks that have begun
+	var repeated []*history.Task // the tasks that the same replica has begun more than once
 	for _, t := range g.tasks.log.Tasks {
 		switch {
 		case t.Submissions > 1:
-			return "--load has printed the ID " + t.ID + " twice; it is started again whenever it exits, and must give each task a new ID"
+			return "--load has printed the ID " + t.ID + " twice; " +
+				"it is started again whenever it exits, and must give each task a new ID"
 		case t.Done && len(t.Runs) == 0:
 			return "--done has matched the ID " + t.ID + ", which --task has not; their groups must match the same text"
 		case len(t.Runs) == 0:
 			continue
 		}
 		begun = append(begun, t)
-		if slices.ContainsFunc(t.Runs[1:], func(r *history.TaskRun) bool { return r.Process.Client == t.Runs[0].Process.Client }) {
+		sameReplica := func(r *history.TaskRun) bool { return r.Process.Client == t.Runs[0].Process.Client }
+		if slices.ContainsFunc(t.Runs[1:], sameReplica) {
 			repeated = append(repeated, t)
 		}
 	}
+	// A few repeated tasks may be a bug, which the checker reports. If most tasks are repeated, it is
+	// more likely that --task matches several lines of each task, or that the IDs are not unique.
 	if len(repeated) > len(begun)*2/3 {
 		return "one replica begins nearly every task more than once, such as " + repeated[0].ID +
 			". Unless that is the bug, let --task match only once for each task, and let each task have a new ID"
@@ -93,8 +118,9 @@ func (g *group) explainTasks() string {
 	return ""
 }
 
-// Redelivery returns how long the task that the first fault of a run interrupted had to wait until it began again, or 0 if
-// it did not. The task is nil if the fault interrupted none.
+// Redelivery returns the task that the first fault in r interrupted, and the time from the fault
+// until that task began again. The task is nil if no fault fired, or if the fault's target was not
+// running a task. The time is 0 if the task never began again.
 func Redelivery(r *executor.Result) (t *history.Task, wait time.Duration) {
 	if len(r.Firings) == 0 {
 		return nil, 0
@@ -107,15 +133,20 @@ func Redelivery(r *executor.Result) (t *history.Task, wait time.Duration) {
 	return t, max(0, t.Runs[1].From-f.At)
 }
 
-// TooShort reports whether tasks are known to be over before a fault can hit them.
+// TooShort reports whether the profile shows that tasks are too short for a fault to hit them. A
+// script injects its fault only after it has seen a task begin, which may be up to limits.WorkSlack
+// late. If the user gave no --done, the length of tasks is unknown, and TooShort returns false.
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
-// missedTask reports whether a fault that was meant to interrupt a task came too late.
+// missedTask reports whether the fault of a probe in the step Work came too late to interrupt a task,
+// so that the probe counts as not reached. It returns false if the tasks are too short, because no
+// repetition of the probe would do better.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {
 		return false
 	}
 	t, _ := Redelivery(r)
+	// A crash has also missed if the task's run was finished after all, just before the process died.
 	return t == nil || p.Fault.Effect == fault.Crash && t.Runs[0].To != history.Forever
 }

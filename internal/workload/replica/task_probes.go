@@ -1,5 +1,8 @@
 package replica
 
+// This file lists the probes of an application with tasks. A probe here is only a description: a
+// fault, the step at which the fault begins, and a reaction. task_steps.go plays the probes.
+
 import (
 	"time"
 
@@ -11,35 +14,50 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The steps of InTurn in which a fault hits a replica that takes tasks. The fifth is Server.
+// The steps at which a fault can hit a replica of an application with tasks. They are the values of
+// script.Point.Step, and the first part of a probe's name, as in "claim/1/crash". A fault of the
+// server has the step Server.
 const (
-	Idle  = "idle"
+	// Idle means that the fault begins while the victim has no task.
+	Idle = "idle"
+	// Claim means that the fault hits one of the requests with which the victim takes a task.
 	Claim = "claim"
-	Work  = "work"
-	Ack   = "ack"
+	// Work means that the fault begins while the victim is running a task.
+	Work = "work"
+	// Ack means that the fault hits one of the requests with which the victim acknowledges a task.
+	Ack = "ack"
 )
 
-// resets is the reaction in which a partition begins with a reset of all connections. The replica's next ones are accepted
-// and later reset without an answer, as by a load balancer that has no server.
+// resets is the reaction in which a partition begins with a reset of all the victim's connections.
+// The victim's new connections are accepted, get no answer, and are later reset too. A client sees
+// the same behind a load balancer that has lost its servers.
 const resets script.Reaction = "resets"
 
-// taskEffects has the effects of each step at a replica, the simplest first. Each probe needs three new processes, so
-// of the effects that look alike to a replica there is one. Only its reply shows that a request is a claim.
+// taskEffects has the effects that are probed at a replica in each step, the simplest first. Each
+// probe is costly, because it starts three new processes, so of several effects that look alike to a
+// replica only one is listed. The effects of Claim all wait for the server's reply, because only the
+// reply shows whether a request has claimed a task or found none.
 var taskEffects = map[string][]fault.Effect{
-	Work:  {fault.Crash, fault.Terminate, fault.KillMain, fault.Pause, fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply},
+	Work: {
+		fault.Crash, fault.Terminate, fault.KillMain, fault.Pause,
+		fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply,
+	},
 	Idle:  {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
 	Claim: {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
 	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
 }
 
-// TaskProbes returns the probes with a fault for an application with tasks.
+// TaskProbes returns all probes with a fault for an application with tasks. p is the result of Params
+// for a scenario that has the application's profile.
 func TaskProbes(p history.Params) (probes []script.Probe) {
 	lease := limits.NewTiming(*p.Profile, p.TTL).Period.Round(time.Millisecond)
+	// Add the faults that hit a replica during a task, and between tasks.
 	for _, step := range []string{Work, Idle} {
 		for _, effect := range taskEffects[step] {
 			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, script.Point{Step: step}, lease)...)
 		}
 	}
+	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
 		info := fault.Describe(effect)
 		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: amount(info, lease)}
@@ -47,6 +65,7 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 			probes = append(probes, probesAtTime(f, script.Point{Step: Server}, lease)...)
 		}
 	}
+	// Add the faults at each request of a claim and of an acknowledgment.
 	for _, step := range []string{Claim, Ack} {
 		for i := range TaskRequests(p.Profile.Work.Tasks, step) {
 			for _, effect := range taskEffects[step] {
@@ -54,13 +73,22 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
-	if p.Profile.Work.Tasks.Ack != "" { // see delayNextAck
-		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, script.Point{Step: Ack, Index: 1}, lease)...)
+	// Add a wrong clock during which acknowledgments are delayed. delayNextAck gives the reason.
+	if p.Profile.Work.Tasks.Ack != "" {
+		at := script.Point{Step: Ack, Index: 1}
+		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
 	}
 	return probes
 }
 
-// probesAtTime returns the probes of a fault that begins between requests.
+// probesAtTime returns the probes of a fault that the script begins at a moment of its choosing,
+// rather than at one particular request. An effect on messages hits every request while the fault
+// lasts.
+//
+// Most faults get one probe, but some get a second variant. A clock is set both ahead and behind. A
+// fault that breaks connections is both brief and long. A crash during a task is tried with and
+// without a restart; see StaysDown. A partition of an idle replica is tried with and without the
+// reaction resets.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	f.Every = fault.Describe(f.Effect).OnMessage()
 	p := script.Probe{Script: InTurn, Point: at, Fault: f}
@@ -79,21 +107,33 @@ func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.
 	return []script.Probe{p, other}
 }
 
-// StaysDown reports whether the victim of p crashes, and the other replicas must finish its task without it.
+// StaysDown reports whether the victim of p crashes and is not restarted, so that the other replicas
+// must finish its task without it.
 func StaysDown(p script.Probe) bool {
 	return p.Fault.Effect == fault.Crash && p.Reaction == script.Long
 }
 
-// probeAtRequest returns the probe of an effect at one request of a claim or an acknowledgment.
+// probeAtRequest returns the probe in which an effect hits one request of a claim or an
+// acknowledgment. at.Index says which kind of request, and chooseRequests recognizes that kind during
+// the probe.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
-	p := script.Probe{Script: InTurn, Point: at, Fault: fault.Fault{Effect: effect, Trigger: fault.Trigger{Class: fault.ChosenRequests, Nth: 1}}}
+	p := script.Probe{
+		Script: InTurn,
+		Point:  at,
+		Fault:  fault.Fault{Effect: effect, Trigger: fault.Trigger{Class: fault.ChosenRequests, Nth: 1}},
+	}
 	switch effect {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied
-	case fault.DelayReply: // which widens a race, and excuses nothing
+	case fault.DelayReply:
+		// A brief delay gives another replica more time to claim the same task, and is too short for
+		// the checker to accept it as an excuse for a second run.
 		p.Reaction = script.Brief
-	case fault.Terminate: // a signal has no moment, so the reply waits for it
-		p.Fault.Effect, p.Reaction = fault.DelayReply, Terminated
+	case fault.Terminate:
+		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and
+		// the script sends the signal while the victim waits for that reply.
+		p.Fault.Effect = fault.DelayReply
+		p.Reaction = Terminated
 	}
 	return p
 }

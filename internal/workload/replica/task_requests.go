@@ -1,5 +1,11 @@
 package replica
 
+// This file finds the requests with which a replica claims and acknowledges a task, so that a fault
+// can be aimed at them. It knows nothing about any particular queue. The first run gives each request
+// a kind, and takes the kinds that usually come just before a task for the claim, and those that
+// usually come just after a task for the acknowledgment. Later probes recognize the requests by their
+// kinds.
+
 import (
 	"cmp"
 	"maps"
@@ -17,19 +23,28 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// A requestKinds names requests so that those which do the same for different tasks have the same name. It must get
-// them in their order, and is safe for concurrent use.
+// A requestKinds gives each request a kind: a name that is the same for all requests that do the same
+// thing for different tasks. The kind of a commit depends on the request before it, so a requestKinds
+// must see each replica's requests in their order. It is safe for concurrent use.
 type requestKinds struct {
+	// secrets masks the secrets in a kind, because kinds are saved in the profile.
 	secrets *redact.Redactor
-	// withReply tells a claim that gets a task from one that finds none.
+	// withReply makes the kind depend on the reply too, so that a claim that gets a task differs from
+	// a poll that finds none. The kind of such a poll ends in foundNothing.
 	withReply bool
 
-	mu       sync.Mutex
+	mu sync.Mutex // guards previous
+	// previous has the kind of each replica's last request, other than the start or commit of a
+	// transaction.
 	previous [script.Roles]string
 }
 
-// of returns the kind of q: its operation, a colon, and its first words without numbers and IDs. A commit is named
-// after the request before it. It returns "" for a request that only prepares a transaction.
+// of returns the kind of q. The kind is the operation, a colon, and the first words of the arguments
+// with # for each number or ID, as in "DEL: job:#". All commits look alike, so the kind of a commit
+// also includes the kind of the request before it.
+//
+// of returns "" for a request that has no effect by itself: the start of a transaction, or a command
+// that Redis only queues until the commit.
 func (k *requestKinds) of(q wire.Request) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -51,18 +66,24 @@ func (k *requestKinds) of(q wire.Request) string {
 	return kind
 }
 
-// scriptText matches what the log shows of a script, which it knows only if a replica has loaded it.
+// scriptText matches the summary of a Redis script that the log puts in parentheses before the
+// arguments. It is left out of a kind, because the log has the summary only if it saw a replica load
+// the script, so that the same request appears both with and without a summary.
 var scriptText = regexp.MustCompile(`^ \(.*\)`)
 
-// foundNothing ends the kind of a request whose reply has no task.
+// foundNothing is appended to the kind of a request that was refused or got an empty reply, if
+// requestKinds.withReply is set.
 const foundNothing = arrow + "nothing"
 
-// emptyReply matches the usual ways to say that there is no task.
+// emptyReply matches the replies with which stores usually say that there is no task: nil, 0, an
+// empty list, no rows, a count of 0 rows as in "UPDATE 0", or a single row with NULL or false.
 var emptyReply = regexp.MustCompile(`^\[*(nil\b|0\b|\]|no rows)|\b[A-Z]+ 0(;|$)|^SELECT 1 \((NULL|f)\b`)
 
-// outline returns the first words of text, with # for each number or ID. The rest is mostly data.
+// outline returns the first few words of text, with # for each number or ID, and with long words cut
+// short. The rest of a request is mostly data, which differs from task to task.
 func outline(text string) string {
-	const maxWords, maxWord = 4, 32
+	const maxWords = 4 // how many words are kept
+	const maxWord = 32 // how many bytes of each word are kept
 	words := strings.Fields(number.ReplaceAllString(text, "#"))
 	words = words[:min(maxWords, len(words))]
 	for i, word := range words {
@@ -71,14 +92,19 @@ func outline(text string) string {
 	return strings.Join(words, " ")
 }
 
-// TaskRequests returns the kinds of requests of the step Claim or Ack. That at index i has the Point.Index i+1.
+// TaskRequests returns the kinds of the requests that make up the step Claim or Ack in the profile m,
+// in the order in which a replica sends them. For any other step, the result is empty. A probe whose
+// Point.Index is n aims its fault at the nth kind, counted from 1.
 func TaskRequests(m history.TaskProfile, step string) []string {
 	return strings.FieldsFunc(map[string]string{Claim: m.Claim, Ack: m.Ack}[step], func(c rune) bool { return c == '\n' })
 }
 
-// chooseRequests returns the function that classifies requests for the fault of p.
+// chooseRequests returns the function with which the proxies pick the request for the fault of p. The
+// function returns fault.ChosenRequests for a request of the kind that p aims at. For other requests
+// it returns fault.AllRequests, which here means no particular class.
 func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request) fault.Class {
-	kinds, all := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}, TaskRequests(p.Profile.Work.Tasks, p.Point.Step)
+	kinds := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}
+	all := TaskRequests(p.Profile.Work.Tasks, p.Point.Step)
 	return func(q wire.Request) fault.Class {
 		if slices.Index(all, kinds.of(q)) == p.Point.Index-1 {
 			return fault.ChosenRequests
@@ -87,28 +113,39 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 	}
 }
 
-// measureRequests sets the requests of a claim and of an acknowledgment in m.
+// measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
+// just after the given runs of tasks. m.Ends must be set already.
 func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun) {
+	// reach is how close to a run a request must be to count as a part of the claim or
+	// acknowledgment.
 	const reach = 5 * limits.WorkSlack
-	const readDelay = limits.WorkSlack // by which a line may seem to follow the next request
-	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: g.secrets, withReply: true}, func(q wire.Request, r *history.TaskRun) time.Duration {
-		return r.From - q.Answered
-	})
-	slices.Reverse(claim)
-	ack := closeRequests(requests, runs, readDelay+reach, &requestKinds{secrets: g.secrets}, func(q wire.Request, r *history.TaskRun) time.Duration {
-		if !m.Ends { // the task may be short
+	// readDelay is how late a line of output may be recorded. The line that ends a task can therefore
+	// seem to come after the request that acknowledges the task.
+	const readDelay = limits.WorkSlack
+	beforeRun := func(q wire.Request, r *history.TaskRun) time.Duration { return r.From - q.Answered }
+	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: g.secrets, withReply: true}, beforeRun)
+	slices.Reverse(claim) // the closest request before a run is the last to be sent
+	afterRun := func(q wire.Request, r *history.TaskRun) time.Duration {
+		if !m.Ends {
+			// The end of the run is unknown, so count from its beginning. That still finds the
+			// acknowledgment of a short task.
 			return q.Sent - r.From
 		}
 		return q.Sent - max(r.From, r.To-readDelay)
-	})
-	m.Claim, m.Ack = strings.Join(claim, "\n"), strings.Join(ack, "\n")
+	}
+	ack := closeRequests(requests, runs, readDelay+reach, &requestKinds{secrets: g.secrets}, afterRun)
+	m.Claim = strings.Join(claim, "\n")
+	m.Ack = strings.Join(ack, "\n")
 }
 
-// closeRequests returns the kinds of requests that a replica sends within reach of most runs, the closest first. distance is
-// negative for a request on the wrong side of a run. Polls in vain are close to everything, and are told by their number.
-// One that succeeds about once for each task counts at any distance: that is how a scheduler finds what is due.
+// closeRequests returns the kinds of requests that are close to most of the runs, the closest kind
+// first. A request is close to a run if the same replica sent it, and its distance from the run is
+// less than reach. The function distance measures the time between the two, either before or after
+// the run, and returns a negative time for a request on the other side. runs must not be empty.
 func closeRequests(requests []wire.Request, runs []*history.TaskRun, reach time.Duration, kinds *requestKinds,
 	distance func(wire.Request, *history.TaskRun) time.Duration) []string {
+	// A kind with more requests than this for each run is left out. It is probably a poll, which is
+	// sent so often that it is close to every run by chance.
 	const maxPerRun = 2
 	byKind := map[string][]wire.Request{}
 	for _, q := range requests {
@@ -117,11 +154,12 @@ func closeRequests(requests []wire.Request, runs []*history.TaskRun, reach time.
 			byKind[kind] = append(byKind[kind], q)
 		}
 	}
-	usual := map[string]time.Duration{}
+	usual := map[string]time.Duration{} // the kinds to return, each with its usual distance
 	for kind, alike := range byKind {
 		if kind == "" || len(alike) > maxPerRun*len(runs) {
 			continue
 		}
+		// For each run, find the distance of the closest request of this kind, up to reach.
 		closest := slices.Repeat([]time.Duration{reach}, len(runs))
 		for i, r := range runs {
 			for _, q := range alike {
@@ -131,10 +169,16 @@ func closeRequests(requests []wire.Request, runs []*history.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
+		// A poll that sometimes finds nothing, and succeeds about once for each task, counts at any
+		// distance. That is how a scheduler finds the tasks that are due, possibly well before it
+		// runs them.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
+		// The usual distance is the one within which two thirds of the runs have such a request.
 		if d := closest[len(closest)*2/3]; d < reach || findsTasks {
 			usual[kind] = d
 		}
 	}
-	return slices.SortedFunc(maps.Keys(usual), func(a, b string) int { return cmp.Or(cmp.Compare(usual[a], usual[b]), cmp.Compare(a, b)) })
+	return slices.SortedFunc(maps.Keys(usual), func(a, b string) int {
+		return cmp.Or(cmp.Compare(usual[a], usual[b]), cmp.Compare(a, b))
+	})
 }

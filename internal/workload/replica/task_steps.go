@@ -1,5 +1,9 @@
 package replica
 
+// This file has the scripts of an application with tasks: when the replicas start, and when the fault
+// begins and ends. A script only provokes the program and waits long enough for any harm to show. The
+// checker judges the history afterwards. task_probes.go defines the steps, such as Claim.
+
 import (
 	"errors"
 	"slices"
@@ -12,19 +16,23 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// playTasks takes the steps of any probe of tasks.
+// playTasks plays the script of any probe of an application with tasks, including the first run.
 func (g *group) playTasks() {
 	if g.measures() {
 		g.firstTaskRun()
 	} else {
 		g.taskSteps()
 	}
-	if errors.Is(g.stopped, errStuck) { // the checker blames a replica only if there was a task for it
+	// If tasks have stopped beginning, the checker blames the replicas only if a task was waiting for
+	// them. Otherwise the load has run dry, and the probe must not count as a pass.
+	if errors.Is(g.stopped, errStuck) {
 		g.skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
 }
 
-// taskSteps takes the steps of a probe that has a profile.
+// taskSteps plays the script of a probe other than the first run. It starts the replicas, lets them
+// take some tasks, and injects the fault. It then tests that all tasks finish, and that every replica
+// still takes tasks.
 func (g *group) taskSteps() {
 	if g.probe.Script == Together {
 		g.startHeld(func() bool { return true }, g.replicas...)
@@ -37,27 +45,35 @@ func (g *group) taskSteps() {
 		g.drain()
 		return
 	}
-	g.wait(limits.TaskMargin(g.params())) // so that some tasks are over before the fault
+	// Let some tasks finish well before the fault, so that the fault is no excuse for repeating them.
+	g.wait(limits.TaskMargin(g.params()))
 	g.waitBySeed(g.period())
 	g.disturbTask()
+	// Leave time for the victim's claims to expire, and for another replica to begin those tasks
+	// again.
 	g.wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
 	g.tryEachAlone()
 }
 
-// params returns the parameters of the probe, by what is known so far.
+// params returns the checker's parameters for the probe. They are computed anew on each call, because
+// the first run changes the profile as it goes.
 func (g *group) params() *history.Params {
 	s := g.scenario
 	s.Probe = &g.probe
 	return new(Params(s))
 }
 
-// period returns how long a task may stay with a replica that has gone.
+// period returns how long a task may stay claimed by a replica that has died. It is the lease, or the
+// time for which a task was seen to wait after a crash, whichever is longer.
 func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
-// startFirst starts the first replica, and waits until it has begun n tasks.
+// startFirst starts the first replica, and waits until it has begun n tasks. If the replica does not
+// get that far, startFirst stops the script with the likely reason.
 func (g *group) startFirst(n int) {
-	const exits = 3 // in a row, to tell a program that cannot start from one that was unlucky
+	// After this many exits with an error, the program is taken to be unable to start. A single
+	// failure may be bad luck.
+	const exits = 3
 	r := g.replicas[0]
 	r.start()
 	for i := range n {
@@ -70,30 +86,41 @@ func (g *group) startFirst(n int) {
 		case r.status().failures >= exits:
 			g.stop(g.failure(r, "the program keeps failing before it has begun %d tasks"+reduced, n))
 		case g.measures():
-			g.stop(g.failure(r, "the program has begun %d tasks, and then none for a minute; check --task, or submit tasks with --load"+reduced, i))
+			g.stop(g.failure(r, "the program has begun %d tasks, and then none for a minute; "+
+				"check --task, or submit tasks with --load"+reduced, i))
 		default:
 			g.stop(errSlowStart)
 		}
 	}
 }
 
-// startOthers starts the other replicas out of step, as a rolling deployment does, given the time between two tasks.
-// Schedulers that start together also wake together, and then a lock that is released too soon seems to work.
+// startOthers starts the other replicas, and waits until they are ready to take tasks. every is the
+// time between two tasks.
+//
+// The starts are spread over that time, as in a rolling deployment, because schedulers that start
+// together also wake up together. They would then all try the lock while the winner still holds it,
+// and a lock that is released too soon would seem to work.
 func (g *group) startOthers(every time.Duration) {
 	for _, r := range g.replicas[1:] {
 		g.wait(every / script.Roles)
 		r.start()
 	}
 	g.awaitAsking(limits.TaskTimeout(g.params()), g.replicas[1:])
-	// Without a server, awaitAsking returns at once. A call on a shared file or a task then shows that a replica is ready.
+	// Without a server, awaitAsking returns at once, because a replica counts as having asked when it
+	// starts. So also wait until each replica has made a call on a shared file, begun a task or
+	// exited.
 	starting := func(r *replica) bool {
 		s := r.status()
 		return s.asked <= s.started && s.units+s.exits == 0
 	}
-	g.until(limits.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool { return !slices.ContainsFunc(g.replicas[1:], starting) })
+	g.until(limits.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool {
+		return !slices.ContainsFunc(g.replicas[1:], starting)
+	})
 }
 
-// nextTaker waits until one of some replicas begins a task, and returns it. If none does, the script stops.
+// nextTaker waits until any of the given replicas begins a task, and returns that replica. If no task
+// begins in the time that the checker allows, nextTaker stops the script and returns the first of the
+// replicas.
 func (g *group) nextTaker(replicas ...*replica) *replica {
 	since := g.d.Now()
 	if !g.until(timing.Beyond(limits.TaskTimeout(g.params())), g.progressed(replicas...)) {
@@ -109,7 +136,8 @@ func (g *group) awaitTasks(n int) {
 	}
 }
 
-// awaitIdle waits until r has been without a task for long enough to have acknowledged its last. It gives up on one that is always busy.
+// awaitIdle waits until r has had no task for a moment, which gives r the time to acknowledge its
+// last task. The wait is limited, because a replica may always be busy.
 func (g *group) awaitIdle(r *replica) {
 	m := g.probe.Profile.Work
 	g.poll(limits.TaskMargin(g.params())+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
@@ -118,7 +146,9 @@ func (g *group) awaitIdle(r *replica) {
 	})
 }
 
-// poll is like until, for a condition on the tasks.
+// poll waits until done returns true for the log of tasks, for at most limit, and reports whether
+// done did. Time in which the host stalls does not count towards the limit. done is called every
+// pollInterval, with g.mu held.
 func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool {
 	for left := g.d.Timer(limit); !g.tasksShow(done); g.wait(pollInterval) {
 		if left() <= 0 || g.stopped != nil || g.d.Err() != nil {
@@ -128,10 +158,12 @@ func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool
 	return true
 }
 
-// races is how often a probe repeats a brief delay. Each time, a rival has some chance to come in time.
+// races is how many times a probe repeats a brief delay. The delay exposes a bug only if another
+// replica happens to act during it, so one try would often miss the bug.
 const races = 5
 
-// disturbTask injects the fault of the probe, and ends it.
+// disturbTask injects the probe's fault, keeps it up for as long as its effect and reaction require,
+// and ends it. It then restarts the victim, unless the probe says that the victim stays down.
 func (g *group) disturbTask() {
 	if g.probe.Reaction == script.Brief {
 		for range races {
@@ -142,18 +174,26 @@ func (g *group) disturbTask() {
 		return
 	}
 	victim, end := g.strike()
-	f, m, struck := g.probe.Fault, g.probe.Profile, g.d.Now()
+	f := g.probe.Fault
+	m := g.probe.Profile
+	struck := g.d.Now()
+	// By default, a fault lasts until the victim's claims have expired and others could take its
+	// tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.fired.Load(), f.Instant():
+		// The fault has not fired, or is over already.
 	case g.probe.Reaction == Terminated:
+		// The victim is waiting for a delayed reply. Send SIGTERM, and give the victim's signal
+		// handler time to run before the reply is delivered.
 		victim.wanted.Store(false)
 		g.inject(fault.Fault{Effect: fault.Terminate, Target: victim.index}, nil)()
-		g.wait(2 * limits.WorkSlack) // for its signal handler
+		g.wait(2 * limits.WorkSlack)
 		fallthrough
 	case f.Impact() == fault.Kills:
 		end()
 		g.wait(limits.TaskMargin(g.params()))
-		g.until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() }) // a supervisor's grace period
+		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
+		g.until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() })
 		g.kill(victim)
 	case g.probe.Reaction == resets:
 		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
@@ -163,10 +203,12 @@ func (g *group) disturbTask() {
 		for range races {
 			delayed = g.delayNextAck() || delayed
 		}
-		g.fired.Store(delayed)
-	case g.probe.Reaction == script.Long: // for longer than most clients retry
+		g.fired.Store(delayed) // the probe is reached only if an acknowledgment was delayed
+	case g.probe.Reaction == script.Long:
+		// Keep the fault up for longer than most clients go on retrying.
 		g.wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case breaksConnections(f):
+		// This is the brief variant of the fault.
 		g.wait(timing.BriefFault(limits.TaskMargin(g.params())))
 	default:
 		g.wait(lasts)
@@ -175,7 +217,9 @@ func (g *group) disturbTask() {
 	if !StaysDown(g.probe) {
 		g.restart(victim)
 	}
-	if m.Takeover == 0 && g.app.TTL == 0 { // this run measures how long the others must watch for a second run
+	// If neither the profile nor --ttl says how long an interrupted task waits for another replica,
+	// this run measures that time for the later probes. Wait until the task ends or begins again.
+	if m.Takeover == 0 && g.app.TTL == 0 {
 		g.poll(limits.TaskTimeout(g.params()), func(l *history.TaskLog) bool {
 			t := l.Interrupted(victim.index, struck)
 			return t == nil || t.Done || len(t.Runs) > 1
@@ -183,11 +227,15 @@ func (g *group) disturbTask() {
 	}
 }
 
-// delayNextAck briefly delays the next acknowledgment of any replica, and reports whether there was one. A wrong
-// clock may do harm only if one replica looks for expired claims while another has a task, and short tasks can fall
-// between those checks every time.
+// delayNextAck briefly delays the next acknowledgment of any replica, and reports whether an
+// acknowledgment came in time to be delayed.
+//
+// The delay keeps a task claimed for longer while a replica's clock is wrong. A wrong clock may do
+// harm only if one replica looks for expired claims while another replica has a task. Without the
+// delay, short tasks could fall between those checks every time.
 func (g *group) delayNextAck() bool {
-	f, m := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault, g.probe.Profile.Work
+	f := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault
+	m := g.probe.Profile.Work
 	g.fired.Store(false)
 	for _, r := range g.replicas {
 		f.Target = r.index
@@ -200,17 +248,26 @@ func (g *group) delayNextAck() bool {
 	return g.fired.Load()
 }
 
-// strike injects the fault at its moment, and waits until it has fired. Replicas may share the tasks unevenly, so the
-// victim is the one that takes the next. Only the first replica has a clock that can be set.
+// strike chooses a victim, injects the probe's fault at the moment that the step calls for, and waits
+// until the fault has fired. It returns the victim, and a function that ends the fault.
+//
+// The victim is the replica that begins the next task, because replicas may share the tasks so
+// unevenly that a fixed victim would get none. If the fault waits for a request that the victim does
+// not send, strike tries again with a new victim. After sampleTasks tries it gives up, and g.fired
+// stays false.
 func (g *group) strike() (victim *replica, end func()) {
-	const turns = 3 // in which the victim may send the request
-	f, m := g.probe.Fault, g.probe.Profile.Work
+	// Each try waits for about as long as the replicas need to begin this many tasks.
+	const turns = 3
+	f := g.probe.Fault
+	m := g.probe.Profile.Work
 	for range sampleTasks {
 		victim = g.nextTaker(g.replicas...)
 		switch {
 		case f.Impact() == fault.Skews:
+			// Only the first replica has a clock that can be set. Wait until that replica begins a
+			// task, because a job has no process whose clock could be set between its runs.
 			victim = g.replicas[script.Victim]
-			g.until(sampleTasks*m.Every.D(), g.progressed(victim)) // so that a job has a process
+			g.until(sampleTasks*m.Every.D(), g.progressed(victim))
 		case g.probe.Point.Step == Idle:
 			resume := g.pauseLoad()
 			g.awaitIdle(victim)
@@ -219,6 +276,8 @@ func (g *group) strike() (victim *replica, end func()) {
 		if f.Target != fault.Store {
 			f.Target = victim.index
 		}
+		// Keep the victim from being restarted while the fault lasts. If the fault waits for a
+		// request, the victim must run until then, and replica.Crash prevents the restart.
 		if f.Impact() == fault.Kills && !f.AtRequest() {
 			victim.wanted.Store(false)
 		}
@@ -234,23 +293,33 @@ func (g *group) strike() (victim *replica, end func()) {
 	return victim, end
 }
 
-// drain pauses the load until all tasks so far have finished, or the replicas have had the time for them.
+// drain pauses the load, and waits until all tasks so far have finished or the replicas have had
+// enough time for them. It marks this period in the history, because the checker counts a task as
+// lost if the task was known before the drain and is still unfinished after it.
 func (g *group) drain() {
-	const rounds = 10 // of the timeout, after which a backlog counts as endless
+	// If the replicas are still working off a backlog after this many timeouts, drain gives up.
+	const rounds = 10
 	if g.stopped != nil {
 		return
 	}
 	defer g.pauseLoad()()
-	p, began := g.params(), g.d.Now()
-	m, timeout := p.Profile.Work.Tasks, timing.Beyond(limits.TaskTimeout(p))
+	p := g.params()
+	began := g.d.Now()
+	m := p.Profile.Work.Tasks
+	timeout := timing.Beyond(limits.TaskTimeout(p))
 	g.d.Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
 	defer g.d.Note(history.Event{Op: history.OpDrain, Phase: history.OK})
-	idleSince, left := began, g.d.Timer(timeout)
+	idleSince := began
+	left := g.d.Timer(timeout)
 	drained := g.poll(rounds*timeout, func(l *history.TaskLog) bool {
+		// The timeout begins anew whenever a task of the load first begins, because until then the
+		// unfinished tasks may only have been waiting for their turn.
 		if end := l.BacklogEnd(m); end > idleSince {
-			idleSince, left = end, g.d.Timer(timeout)
+			idleSince = end
+			left = g.d.Timer(timeout)
 		}
 		awaited := l.Unfinished(m, began)
+		// With at-most-once delivery, a task whose process has died will never finish.
 		if p.Contract.Delivery == history.AtMostOnce {
 			awaited = slices.DeleteFunc(awaited, (*history.Task).Abandoned)
 		}
@@ -261,18 +330,25 @@ func (g *group) drain() {
 	}
 }
 
-// tryEachAlone checks that each replica still takes tasks. If some do not get their turn, it kills the others.
+// tryEachAlone gives each replica that is meant to be running the chance to show that it still takes
+// tasks after the fault. A healthy replica may get no task merely because the others are faster. So
+// if some replicas have taken no task after a while, tryEachAlone kills the replicas that have, and
+// waits again. It ends when all have taken a task, or when no task begins in time.
 func (g *group) tryEachAlone() {
 	since := g.d.Now()
+	// left has the replicas that are still running.
 	left := slices.DeleteFunc(slices.Clone(g.replicas), func(r *replica) bool { return !r.wanted.Load() })
 	took := func(r *replica) bool { return r.status().progress > since }
 	for g.stopped == nil && g.d.Err() == nil {
+		// Allow two tasks for each replica, and return as soon as every replica has taken one.
 		for range 2 * len(left) {
 			g.nextTaker(left...)
 			if !slices.ContainsFunc(left, func(r *replica) bool { return !took(r) }) {
 				return
 			}
 		}
+		// Kill the replicas that have taken a task. Do so between tasks, so that no task is
+		// interrupted.
 		left = slices.DeleteFunc(left, func(r *replica) bool {
 			if !took(r) {
 				return false
@@ -287,7 +363,8 @@ func (g *group) tryEachAlone() {
 	}
 }
 
-// skip notes why the probe could not test what it was meant to.
+// skip records in the history that the probe could not test what it was meant to, and why. The probe
+// then does not count as a pass.
 func (g *group) skip(why string) {
 	g.d.Note(history.Event{Op: history.OpSkip, Phase: history.Info, Detail: why})
 }

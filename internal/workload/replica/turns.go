@@ -1,5 +1,9 @@
 package replica
 
+// This file recognizes an application that was given with --work, but has no leader. The replicas of
+// a scheduler or a queue take turns: each piece of work goes to whichever replica comes first. The
+// checker would report that as two leaders, so the user is told to use --task instead.
+
 import (
 	"errors"
 	"slices"
@@ -12,19 +16,24 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// ErrTakesTurns is wrapped by the set-up error for replicas that have no leader.
+// ErrTakesTurns means that the replicas take turns at their work, and so must be probed as an
+// application with tasks. Play returns it wrapped in a set-up error.
 var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so they have no leader. " +
-	"To check that each task runs once, replace --work with --task, whose group matches a task's ID, as in --task '^begin (\\S+)'")
+	"To check that each task runs once, replace --work with --task, whose group matches a task's ID, " +
+	"as in --task '^begin (\\S+)'")
 
-// takesTurns reports whether the work has passed from one replica to another more than once before any fault or exit,
-// and never while the former was still at it.
+// takesTurns reports whether the history shows replicas that take turns. The work must have passed
+// from one replica to another at least twice, and never while the previous replica was still working.
+// Only the events before the first fault or exit count, because either is a good reason for a change
+// of leader.
 func takesTurns(h history.Events, requests []wire.Request) bool {
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault || e.Op == history.OpExit }); i >= 0 {
 		h = h[:i]
 	}
 	units := slices.DeleteFunc(slices.Clone(h), func(e history.Event) bool { return e.Op != history.OpWork })
-	var turns []int // the first unit of each but the first
-	var gaps int64  // within turns
+	// A turn is a series of consecutive units of work by the same replica.
+	var turns []int // the indexes of the units at which the work passes to another replica
+	var gaps int64  // the sum of the times between consecutive units of the same turn
 	for i := 1; i < len(units); i++ {
 		if units[i].Client != units[i-1].Client {
 			turns = append(turns, i)
@@ -35,38 +44,58 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 	if len(turns) < 2 || gaps == 0 {
 		return false
 	}
-	opening, usualGap := kindOfWork(units[0]), gaps/int64(len(units)-1-len(turns))
+	opening := kindOfWork(units[0])                   // the kind of unit with which a piece of work begins
+	usualGap := gaps / int64(len(units)-1-len(turns)) // the mean time between two units of a turn
+	// intrudes reports whether the turn that begins with units[i] overlaps the previous replica's
+	// work.
 	intrudes := func(i int) bool {
 		former, unit := units[i-1], units[i]
 		switch last := lastAnswered(requests, former.Client, unit.Time()); {
 		case lastAnswered(requests, unit.Client, unit.Time()).Outcome() == wire.Refused:
+			// The new replica works although the store has just refused it.
 			return true
 		case last.TookEffect() > former.Time() && (last.Deletes != nil || last.Releases != wire.Hold{}):
+			// The previous replica has released a lock or deleted a record since its last unit, so
+			// its turn was over.
 			return false
-		case kindOfWork(units[1]) != opening: // the work has a beginning and an end
+		case kindOfWork(units[1]) != opening:
+			// A piece of work has different units, such as "begin" and "end". A turn that does not
+			// start with the opening unit continues a piece during which the other replica has
+			// worked.
 			return kindOfWork(unit) != opening
 		}
-		// Otherwise the former replica must have left out a unit.
+		// All units are alike. If the previous replica has given way, it has skipped a unit. If its
+		// next unit comes at about the usual pace, it never stopped working.
 		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
 		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
 	return !slices.ContainsFunc(turns, intrudes)
 }
 
-// fillsIn reports whether another replica has done just the units that the victim left out, in a gap too short for a takeover.
-// One worker may win every task until a fault holds it up, and the checker would take that for an overlap.
+// fillsIn reports whether another replica has done just the units of work that the victim skipped, in
+// a gap too short for a takeover. That is another sign of replicas that take turns. One replica may
+// win every task, so that takesTurns sees nothing, until a fault holds that replica up. The checker
+// would then take the other replica's work for an overlap.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
+	// A real leader works several times in a lease, so a program that works that often is taken to
+	// have a leader.
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
+	// Look at each gap between two consecutive units of one replica in which another replica has
+	// worked. A work interval ends at a gap that is long enough for a takeover, so such gaps are left
+	// out.
 	for _, w := range limits.WorkIntervals(&p, h) {
 		for i := 1; i < len(w.Units); i++ {
 			from, to := w.Units[i-1], w.Units[i]
-			if !slices.ContainsFunc(h, func(e history.Event) bool { return e.Op == history.OpWork && from < e.Time() && e.Time() < to }) {
+			worksInGap := func(e history.Event) bool { return e.Op == history.OpWork && from < e.Time() && e.Time() < to }
+			if !slices.ContainsFunc(h, worksInGap) {
 				continue
 			}
-			if w.Client != script.Victim || to-from < timing.SkipOverLongest(usual) { // both are at work
+			// If the gap is not the victim's, or is too short for a skipped unit, then two replicas
+			// really were working at the same time.
+			if w.Client != script.Victim || to-from < timing.SkipOverLongest(usual) {
 				return false
 			}
 			fills = true
@@ -75,7 +104,8 @@ func fillsIn(p history.Params, h history.Events) (fills bool) {
 	return fills
 }
 
-// lastAnswered returns the last request of a client that had its reply by a time, or the zero Request.
+// lastAnswered returns the last request of a client whose reply had arrived by the given time, or the
+// zero Request if there is none. It ignores requests that only maintain a connection, such as pings.
 func lastAnswered(requests []wire.Request, client int, at time.Duration) wire.Request {
 	for _, q := range slices.Backward(requests) {
 		answered := 0 < q.Answered && q.Answered <= at
