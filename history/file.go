@@ -51,6 +51,7 @@ func Write(w io.Writer, p Params, h Events) error {
 // Read reads a history written by Write. It validates each event on its own; use
 // linearizability.Validate to check the sequence. Errors include the 1-based line number.
 // If the header has no promises, they are [LeasePromises], and an OpExpire implies LossNotice.
+// If it has no kind, [Params.InferKind] supplies one.
 func Read(r io.Reader) (Params, Events, error) {
 	lines := bufio.NewReaderSize(r, maxLine)
 	head, hasPromises, err := readHeader(lines)
@@ -58,6 +59,7 @@ func Read(r io.Reader) (Params, Events, error) {
 		return Params{}, nil, lineError(1, err)
 	}
 	p := head.Params
+	p.InferKind()
 	if !hasPromises {
 		p.Promises = LeasePromises(p.TTL, p.MaxClockDriftPPM)
 	}

@@ -17,6 +17,9 @@ const AllClients = -1
 // Params are the inputs of a verdict other than the events. With the zero value, leases never
 // expire, and properties that need an unset field are n/a.
 type Params struct {
+	// Kind says which workload produced the history. If it is empty, it follows from the other
+	// fields; see InferKind.
+	Kind Kind `json:"kind,omitzero"`
 	// TTL is the lease duration. 0 means that grants never expire.
 	TTL time.Duration `json:"ttl,omitzero"`
 	// MaxClockDriftPPM is the largest clock rate error that the lock must tolerate, in parts per
@@ -60,7 +63,7 @@ type Params struct {
 	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
-	// Profile is set if the history is that of a probe. It is then also checked against all the
+	// Profile must be set if Kind is a probe, whose history is also checked against all the
 	// default invariants. RequestTimeout is the timeout that the clients were given, and
 	// Strict makes every limitation a violation.
 	Profile        *Profile      `json:"profile,omitzero"`
@@ -110,6 +113,7 @@ func scalePPM(d, ppm int64) int64 {
 // Validate returns an error if a parameter or promise is out of range.
 func (p *Params) Validate() error {
 	err := cmp.Or(
+		p.validateKind(),
 		p.Contract.Validate(),
 		p.Promises.Validate(),
 		cmp.Or(p.Profile, new(Profile)).Validate(),

@@ -40,9 +40,6 @@ type TaskProfile struct {
 	Ack   string `json:"ack,omitempty"`
 }
 
-// HasTasks reports whether the clients are replicas that take turns at tasks.
-func (p *Params) HasTasks() bool { return p.Profile != nil && p.Contract.Delivery != "" }
-
 // A Task is all that a history says about one ID.
 type Task struct {
 	ID string

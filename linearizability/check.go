@@ -28,7 +28,7 @@ import (
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
-	if err == nil && p.HasTasks() && ctx.Err() == nil {
+	if err == nil && t.Kind == history.KindTasks && ctx.Err() == nil {
 		v.Properties = tasks.Properties()
 		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
 		return v
@@ -98,6 +98,7 @@ func Validate(h history.Events) error {
 
 // load validates p and h, and returns the timeline that the rules read.
 func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
+	p.InferKind()
 	if err := p.Validate(); err != nil {
 		return nil, fmt.Errorf("params: %w", err)
 	}

@@ -70,6 +70,7 @@ type Coverage struct {
 // all of h, but contention, takeovers, hand-offs and latencies cover only the events before the
 // first invalid event.
 func CoverageOf(p history.Params, h history.Events) Coverage {
+	p.InferKind()
 	x, _ := index.New(&p, h) // Check reports the error, and the partial index is enough here
 
 	// n counts the events by operation and phase.

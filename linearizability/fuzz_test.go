@@ -84,6 +84,7 @@ func TestGeneratedHistoriesRoundTrip(t *testing.T) {
 		}
 		p.Paused = []history.Interval{{Client: 1, From: 1, To: 1234567890123}}
 		p.MaxClockDriftPPM = rapid.Int64Range(0, 999_999).Draw(t, "drift")
+		p.Kind = history.KindRandom
 		gotP, gotH, err := history.Read(bytes.NewReader([]byte(historytest.Encode(p, h))))
 		if err != nil {
 			t.Fatal(err)

@@ -136,7 +136,7 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		// decides that. If the rule reported a symptom, show overrides this result below.
 		property.Evidence = property.Plus(strict.Tally.Evidence())
 		switch {
-		case rule.Property == verdict.MutualExclusion && !t.IsApplication():
+		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
 			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
 		case property.Verdict == verdict.NotApplicable && !rule.AnyRun && property.Checked > 0:
@@ -266,7 +266,7 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 			Lease:           cmp.Or(c.Lease, t.Contract.Lease),
 			SharedByThreads: c.SharedByThreads || t.Contract.SharedByThreads,
 		}
-		if !t.IsApplication() && !slices.ContainsFunc(apply(rule, p), func(o verdict.Symptom) bool { return alike(o, s) }) {
+		if !t.HasReplicas() && !slices.ContainsFunc(apply(rule, p), func(o verdict.Symptom) bool { return alike(o, s) }) {
 			return c
 		}
 	}

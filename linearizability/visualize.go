@@ -33,7 +33,7 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	}
 	at := slices.Index(t.Index.Locks, t.Index.ByName[lock])
 	switch {
-	case t.IsApplication():
+	case t.HasReplicas():
 		at = 0
 	case at < 0:
 		return fmt.Errorf("the history has no lock %q", lock)
@@ -51,7 +51,7 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	}
 	plain := question{model.Lock{Permits: t.Permits()}, timeline.ForModel(holds, safety.RecordedEnd(pass))}
 	questions := []question{{safety.ExcusingModel(pass), timeline.ForModel(holds, safety.ExcusedEnd(pass))}, plain}
-	if t.Permits() == 1 && !t.IsApplication() {
+	if t.Permits() == 1 && !t.HasReplicas() {
 		m, holds := promises.LeaseHolds(pass, t.Index.Locks[at])
 		questions = append(questions, question{m, holds})
 	}

@@ -195,7 +195,7 @@ func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) 
 			return lab.server.NewLive(ctx, c, s.Placement == Shared)
 		})
 	}
-	if err != nil || s.Scenario.Probe == nil {
+	if err != nil || !s.Scenario.Kind.IsProbe() {
 		return st, err
 	}
 	l := st.world.(*world.Live)

@@ -26,6 +26,7 @@ func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
 	return history.Params{
+		Kind:             s.Kind,
 		TTL:              s.TTL.D(),
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		End:              end,
@@ -99,7 +100,7 @@ func (r *Result) allowForVariant() {
 	// promise is stated in round trips or depends on their length.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
-	if s.Probe != nil || promised.MaxRoundTrip == 0 && !countsTrips {
+	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
 		return
 	}
 	for i := range s.Clients {

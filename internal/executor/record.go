@@ -57,7 +57,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		r.allowForHost(facts, since)
 		d.maskDetails(r.History)
 	}
-	if d.scenario.Probe != nil {
+	if d.scenario.Kind.IsProbe() {
 		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
 		// The world's own count would include the warm-up and earlier scripts.
 		facts.StoreOps = int64(len(r.Requests))

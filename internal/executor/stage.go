@@ -91,7 +91,7 @@ func newStage(s Script, create func(world.Config) (world.World, error)) (st *sta
 	if c.Boot == nil {
 		c.Boot = st.boot
 	}
-	if s.Scenario.Probe != nil {
+	if s.Scenario.Kind.IsProbe() {
 		c.OnRequest = st.changed.notify
 	}
 	if st.world, err = create(c); err != nil {

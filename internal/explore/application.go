@@ -149,7 +149,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 	defer e.noteFailsIfHeld()
 	defer e.noteNoTakeover()
 	plan := e.planLeader
-	if calm.Params.HasTasks() {
+	if calm.Params.Kind == history.KindTasks {
 		plan = e.planTasks
 		e.noteUnseenTasks()
 	}

@@ -112,7 +112,7 @@ func mechanismOf(r *executor.Result, s verdict.Symptom) mechanism {
 	m := mechanism{call: lockCall, trigger: anyFault, symptom: s.Kind, declare: s.Declare}
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
-	case r.Params.HasTasks():
+	case r.Params.Kind == history.KindTasks:
 		return taskMechanism(r, s)
 	case m.undeclared():
 		m.trigger = undeclaredTrigger(s.Declare)

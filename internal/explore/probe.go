@@ -15,7 +15,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -83,9 +82,10 @@ func Replay(ctx context.Context, subject subjects.Subject, s scenario.Scenario, 
 // profile, Check first fills in what that says about the scenario.
 func Check(ctx context.Context, r *executor.Result) {
 	if r.Scenario.Probe == nil {
+		r.Scenario.Kind = r.Params.Kind
 		r.Scenario.TTL = scenario.Duration(r.Params.TTL)
 		r.Scenario.Probe = &script.Probe{Profile: *r.Params.Profile, Strict: r.Params.Strict}
-		if r.Params.Profile.Work != (history.Work{}) {
+		if r.Params.HasReplicas() {
 			r.Scenario.Application = new(subjects.Application)
 		}
 	}
@@ -112,5 +112,5 @@ func baseScenario(subject subjects.Subject, s scenario.Scenario) scenario.Scenar
 		s.Application = replica.WithoutSecrets(subject.Application)
 	}
 	s.Workload.Uneven = 0 // a probe's only faults are its own
-	return s.WithVariant(subject)
+	return s.ForProbes().WithVariant(subject)
 }

@@ -23,7 +23,7 @@ func (m mechanism) describe(r *executor.Result, s verdict.Symptom) (title, advic
 		return m.symptom.Describe().Title + ", which only a declaration would allow", declarationAdvice(m.declare)
 	case p.Script == "": // a bare history does not name its script or its fault
 		return m.symptom.Describe().Title, ""
-	case r.Params.HasTasks():
+	case r.Params.Kind == history.KindTasks:
 		return describeTask(r, s)
 	case r.Scenario.Application != nil:
 		return describeApplication(r, s)

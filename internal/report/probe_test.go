@@ -35,6 +35,7 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 
 func newProbeScript(step string, index int, f fault.Effect, status executor.ProbeStatus) *probeScript {
 	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
+	s = s.ForProbes()
 	s.Probe = &script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: step, Index: index}}
 	s.Probe.Fault.Effect, s.Probe.Fault.Nth = f, min(index, 1)
 	if index > 0 && !s.Probe.Fault.AtRequest() {
@@ -84,6 +85,7 @@ func (p *probeScript) end(ms int64, client int, note, detail string) *executor.R
 func (p *probeScript) done() *executor.Result {
 	slices.SortStableFunc(p.h, func(a, b history.Event) int { return int(a.At - b.At) })
 	slices.SortStableFunc(p.Requests, func(a, b wire.Request) int { return int(a.Sent - b.Sent) })
+	p.Params.Kind = p.Scenario.Kind
 	p.History, p.Params.Profile = p.h, &p.Scenario.Probe.Profile
 	for i := range p.h {
 		p.h[i].Lock = "lock-000001"

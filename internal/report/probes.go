@@ -215,7 +215,7 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 		return t
 	}
 	takeover := when(!m.Permanent && m.Takeover > 0, "takeover "+show(m.Takeover))
-	if a := s.Scenario.Application; declared.Delivery != "" || a != nil && a.Task != "" {
+	if s.Scenario.Kind == history.KindTasks {
 		t.Title = "measured"
 		length := when(m.Work.Tasks.Ends, "each takes up to "+show(m.Work.Tasks.Length))
 		t.add("tasks", clauses(string(declared.Delivery), "at most "+show(m.Work.Every)+" apart", length))

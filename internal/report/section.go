@@ -95,7 +95,7 @@ func (s Section) view() *view {
 		for _, r := range slices.Concat(s.Summary.Failures, s.Summary.Undecided) {
 			v.random.Replays = append(v.random.Replays, s.replay(r, when(r == s.Sample(), ".")))
 		}
-	case s.Result != nil && s.Result.Outcome != nil && s.Result.Scenario.Probe != nil:
+	case s.Result != nil && s.Result.Outcome != nil && s.Result.Scenario.Kind.IsProbe():
 		v = probeView(s.Result)
 	case s.Result != nil:
 		v = runView(s.Result)

@@ -145,7 +145,7 @@ func whoRunsWhat(s scenario.Scenario) string {
 
 // grounds says why a finding is a limitation: what the lock lacks, and what it declares.
 func (e *entry) grounds() string {
-	if e.Run.Params.HasTasks() { // the advice says it
+	if e.Run.Params.Kind == history.KindTasks { // the advice says it
 		return ""
 	}
 	var parts []string

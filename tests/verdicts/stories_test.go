@@ -38,7 +38,7 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 
 func findingsOf(t *testing.T, r *executor.Result) []finding.Finding {
 	t.Helper()
-	if r.Params.Profile != nil {
+	if r.Params.Kind.IsProbe() {
 		explore.Check(t.Context(), r)
 		return explore.Findings(r)
 	}

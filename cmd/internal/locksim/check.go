@@ -90,7 +90,7 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 			return report.Section{}, fmt.Errorf("--set %w", err)
 		}
 	}
-	if r.Params.Profile != nil || r.Scenario.Probe != nil {
+	if r.Params.Kind.IsProbe() {
 		explore.Check(ctx, r)
 	} else {
 		r.Verdict = linearizability.Check(ctx, r.Params, r.History)

@@ -74,7 +74,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		return err
 	}
 	switch {
-	case f.shrink && s.Probe != nil:
+	case f.shrink && s.Kind.IsProbe():
 		return errors.New("a probe needs no shrinking: its run has shrunk it already")
 	case f.shrink && !scenario.Simulated(s.Backend):
 		return errors.New("only a simulated run can be shrunk; a live run cannot be repeated exactly")
@@ -92,7 +92,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 	}
 	defer out.close()
 	run := random.Run
-	if s.Probe != nil {
+	if s.Kind.IsProbe() {
 		run = explore.Replay
 	}
 	r, err := run(cmd.Context(), subject, s, lookup.Live()...)

@@ -63,7 +63,7 @@ func (r *Run) Promises() history.Promises { return r.promises }
 // Events of faults are always kept.
 func (r *Run) Note(e history.Event) {
 	switch {
-	case e.Op.OfProbe() && e.Op != history.OpFault && r.scenario.Probe == nil:
+	case e.Op.OfProbe() && e.Op != history.OpFault && !r.scenario.Kind.IsProbe():
 	case e.At == 0:
 		r.add(e)
 	default:

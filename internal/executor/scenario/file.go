@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+
+	"github.com/lockproof/lockproof/history"
 )
 
 // Encode returns s as indented JSON, which is the format of a scenario file.
@@ -13,7 +15,7 @@ func (s Scenario) Encode() ([]byte, error) {
 }
 
 // Decode parses a scenario file, and checks the result with [Scenario.Validate]. An unknown field
-// is an error.
+// is an error. If the file states no kind, the kind follows from the other fields.
 func Decode(b []byte) (Scenario, error) {
 	// Read the schema by itself first, so that a file of another version is reported as such, and
 	// not as having an unknown field.
@@ -31,6 +33,13 @@ func Decode(b []byte) (Scenario, error) {
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&s); err != nil {
 		return Scenario{}, fmt.Errorf("scenario: %w", err)
+	}
+	switch {
+	case s.Kind != "":
+	case s.Probe != nil:
+		s = s.ForProbes()
+	default:
+		s.Kind = history.KindRandom
 	}
 	return s, s.Validate()
 }

@@ -31,6 +31,9 @@ type Duration = history.Duration
 type Scenario struct {
 	// Schema identifies the format of the file. It must equal the constant Schema.
 	Schema string `json:"schema"`
+	// Kind says which workload plays the run, and is copied to the header of its history.
+	// WithDefaults makes it history.KindRandom, and ForProbes makes it a kind of probe.
+	Kind history.Kind `json:"kind"`
 	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
 	// OtherSubject, if not empty, names a second lock. The odd-numbered clients (c1, c3 and so on)
@@ -89,8 +92,8 @@ type Scenario struct {
 	// World selects how the simulated store and network behave. If it is nil, WithVariant draws it
 	// from the seed. It must be nil for a real backend.
 	World *Variant `json:"world,omitempty"`
-	// Probe, if not nil, makes the run a single probe instead of a random run. Workload, Prologue
-	// and Plan are then not used.
+	// Probe is the probe that the run plays, if Kind is a kind of probe. Workload, Prologue and Plan
+	// are then not used. Probe is also nil in the scenario that all probes of a subject start from.
 	Probe *script.Probe `json:"probe,omitempty"`
 	// Application is set if the subject is an application: an unmodified executable that takes a
 	// lock by itself. Each client then runs one copy of the executable, and Probe must be set.
@@ -123,6 +126,7 @@ const (
 // defaults only if all of its fields are zero.
 func (s Scenario) WithDefaults() Scenario {
 	s.Schema = Schema
+	s.Kind = cmp.Or(s.Kind, history.KindRandom)
 	s.Subject = cmp.Or(s.Subject, reference.Name)
 	s.Backend = cmp.Or(s.Backend, BackendSim)
 	s.Clients = cmp.Or(s.Clients, DefaultClients)
@@ -168,6 +172,20 @@ func (s Scenario) WithDefaults() Scenario {
 			s.Workload.Data = 1000
 			s.Workload.Spread = 0
 		}
+	}
+	return s
+}
+
+// ForProbes returns s with the Kind of the probes that suit its subject. If the subject is an
+// application, s.Application must be set.
+func (s Scenario) ForProbes() Scenario {
+	switch {
+	case s.Application == nil:
+		s.Kind = history.KindLibrary
+	case s.Application.Task == "":
+		s.Kind = history.KindLeader
+	default:
+		s.Kind = history.KindTasks
 	}
 	return s
 }

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -30,7 +31,7 @@ func anyScenario(t *rapid.T) scenario.Scenario {
 	}
 	permille := func(name string) uint64 { return rapid.Uint64Range(0, 1000).Draw(t, name) }
 	s := scenario.Scenario{
-		Schema: scenario.Schema, Backend: scenario.BackendSim, Subject: subject.Name,
+		Schema: scenario.Schema, Kind: history.KindRandom, Backend: scenario.BackendSim, Subject: subject.Name,
 		Seed: rapid.Uint64().Draw(t, "seed"), Clients: rapid.IntRange(1, 256).Draw(t, "clients"), Locks: rapid.IntRange(1, 1024).Draw(t, "locks"),
 		TTL: scenario.Duration(ttl), RenewEvery: between("renew", scenario.MinInterval, ttl/3), PollEvery: between("poll", scenario.MinInterval, ttl),
 		RequestTimeout: between("timeout", scenario.MinInterval, ttl), MaxClockDriftPPM: rapid.Int64Range(1, 500_000).Draw(t, "drift"),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
@@ -132,13 +133,21 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	return nil
 }
 
-// validateProbe checks s.Probe, and that the rest of the scenario suits a probe.
+// validateProbe checks s.Probe, and that the rest of the scenario suits s.Kind.
 func (s Scenario) validateProbe() error {
+	// ForProbes chooses among these kinds. A further kind of probe may suit any subject.
+	builtIn := []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks}
 	switch {
-	case s.Probe == nil && s.Application != nil:
+	case !s.Kind.IsProbe() && s.Probe != nil:
+		return fmt.Errorf("probe: a scenario of kind %q cannot have one", s.Kind)
+	case !s.Kind.IsProbe() && s.Application != nil:
 		return errors.New("application: can only be probed")
-	case s.Probe == nil:
+	case !s.Kind.IsProbe():
 		return nil
+	case s.Probe == nil:
+		return fmt.Errorf("kind %q is not %q, so the scenario needs a probe", s.Kind, history.KindRandom)
+	case slices.Contains(builtIn, s.Kind) && s.Kind != s.ForProbes().Kind:
+		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.ForProbes().Kind)
 	case s.Application != nil:
 		// The probe's script is not checked here, because the scripts for applications are defined
 		// in internal/workload/replica.

@@ -74,6 +74,6 @@ func traceable(s subjects.Subject) bool {
 // it if they can, but a benchmark or a random run uses it only if a planned fault acts on requests.
 func (l *Live) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
-	needed := l.Scenario.Probe != nil || slices.ContainsFunc(l.Scenario.Plan, atCalls)
+	needed := l.Scenario.Kind.IsProbe() || slices.ContainsFunc(l.Scenario.Plan, atCalls)
 	return needed && l.directory != "" && traceable(l.Subject)
 }

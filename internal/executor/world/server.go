@@ -54,7 +54,7 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	}
 	// A server whose clock can be set runs more slowly, so ask for one only if it may be needed.
 	// Only probes set the server's clock, and a lock that uses a Store never depends on that clock.
-	o.ClockFaults = s.Probe != nil && subject.RealServer
+	o.ClockFaults = s.Kind.IsProbe() && subject.RealServer
 	// Each probe of an application has a server of its own, so the fault of this probe decides.
 	if subject.Application != nil {
 		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock

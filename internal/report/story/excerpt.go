@@ -43,11 +43,11 @@ func newExcerpt(f finding.Finding) *excerpt {
 		x.locks = appendNew(x.locks, r.History[i].Lock)
 	}
 	x.locks = slices.DeleteFunc(x.locks, func(name string) bool { return name == "" })
-	if r.Params.Profile == nil { // A probe is short, and all of it may matter.
+	if !r.Params.Kind.IsProbe() { // A probe is short, and all of it may matter.
 		x.narrow(f)
 	}
 	x.requests = slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !x.hasRequest(&q) })
-	if r.Params.HasTasks() && f.Symptom.Kind != "" {
+	if r.Params.Kind == history.KindTasks && f.Symptom.Kind != "" {
 		x.followTask(f)
 	}
 	x.short = newAbbreviator(x.locks, x.requests)

@@ -46,14 +46,14 @@ func Spans(p *history.Params, h history.Events) (all []*Span) {
 		if kind := begunBy(e); kind != "" {
 			s := &Span{Kind: kind, Client: client, From: at, To: end, First: e}
 			all = append(all, s)
-			if kind == Work && p.HasTasks() && !p.Profile.Work.Tasks.Ends {
+			if kind == Work && p.Kind == history.KindTasks && !p.Profile.Work.Tasks.Ends {
 				s.Last, s.To = e, at
 			} else {
 				open[client] = append(open[client], s)
 			}
 		}
 	}
-	if p.Profile == nil {
+	if !p.Kind.IsProbe() {
 		return all
 	}
 	for _, w := range limits.WorkIntervals(p, h) {

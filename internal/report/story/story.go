@@ -36,7 +36,7 @@ func Of(f finding.Finding, limit int) Story {
 	slices.SortStableFunc(lines, func(a, b *Line) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.order, b.order)) })
 	lines = countRepeats(attachEvents(lines, x.slow))
 	leadIn := len(lines)
-	if x.Params.Profile == nil { // in a random run, most of what came before is unrelated
+	if !x.Params.Kind.IsProbe() { // in a random run, most of what came before is unrelated
 		leadIn = limit / 4
 	}
 	s := Story{Lines: abridge(lines, limit, leadIn)}
@@ -58,7 +58,7 @@ func Of(f finding.Finding, limit int) Story {
 
 // silentHolders names the holders that usually renew, and had stopped.
 func (x *excerpt) silentHolders() (remarks []string) {
-	if x.Params.Profile == nil || x.Params.Profile.RenewEvery == 0 {
+	if !x.Params.Kind.IsProbe() || x.Params.Profile.RenewEvery == 0 {
 		return nil
 	}
 	const missed = 3 // renewals in a row, to tell silence from a backoff

@@ -26,7 +26,7 @@ type recorder struct {
 }
 
 func newProbe() *recorder {
-	return &recorder{Result: executor.Result{Params: history.Params{TTL: time.Second, Profile: &history.Profile{}}}}
+	return &recorder{Result: executor.Result{Params: history.Params{Kind: history.KindLibrary, TTL: time.Second, Profile: &history.Profile{}}}}
 }
 
 func (r *recorder) event(client int, op history.Op, phase history.Phase) *history.Event {
@@ -123,7 +123,7 @@ func TestOutputWhereBehaviorChanges(t *testing.T) {
 
 func TestRandomRunHasLateWriteOfBystander(t *testing.T) {
 	r := newProbe()
-	r.Params.Profile = nil
+	r.Params.Kind, r.Params.Profile = history.KindRandom, nil
 	r.request(0, "DEL lock-1", "1")
 	r.inject(0, fault.Pause)
 	r.inject(3, fault.Partition)

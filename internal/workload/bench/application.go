@@ -58,6 +58,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	}
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
+	s = s.ForProbes()
 	c.progress("measuring the application")
 	// Run the application without a fault and with a crash, to learn its timing (the profile).
 	calm, crash, err := explore.MeasureApplication(ctx, play, s, false)
@@ -72,7 +73,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	m := calm.Scenario.Probe.Profile
 	step := replica.Leader // what the replica is doing when it fails
 	add := (*tally).addGap // takes the sample from a trial
-	if calm.Params.HasTasks() {
+	if calm.Params.Kind == history.KindTasks {
 		if m.Permanent {
 			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
 		}

@@ -83,8 +83,8 @@ type Runner struct {
 // checks the history. A subject that gets stuck in the simulator yields a result with a violation,
 // not an error.
 func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
-	if s.Probe != nil {
-		return nil, errors.New("the scenario is a probe, which package probe runs")
+	if s.Kind.IsProbe() {
+		return nil, errors.New("the scenario is a probe, which package explore runs")
 	}
 	if err := s.ValidateFor(subject); err != nil {
 		return nil, err

@@ -290,6 +290,7 @@ func Params(s scenario.Scenario) history.Params {
 		contract.Lease = history.Renewed
 	}
 	return history.Params{
+		Kind:           s.Kind,
 		TTL:            ttl.D(),
 		Contract:       contract,
 		Clients:        script.Roles,

@@ -75,10 +75,10 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		}
 	}
 
-	// Derive what depends on the whole history. Only the history of a probe has a Profile, and only
-	// there does a recorded fault excuse anything.
+	// Derive what depends on the whole history. Only in the history of a probe does a recorded
+	// fault excuse anything.
 	x.collectPauses(p)
-	if p.Profile != nil {
+	if p.Kind.IsProbe() {
 		x.addServerFaults()
 	}
 	x.deriveExpiries(p)
@@ -132,7 +132,7 @@ func (b *builder) add(i int, e *history.Event) error {
 // so a result is matched with its invoke by client, operation and lock.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
-	case b.params.Profile == nil: // the history is not that of a probe
+	case !b.params.Kind.IsProbe():
 	case e.Op == history.OpCancel:
 		b.cancel(i, e, func(k *Call) bool { return k.Grant == e.Grant })
 	case callNames[e.Op] == "": // not a call, but a fault, a request or the like

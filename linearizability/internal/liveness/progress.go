@@ -163,7 +163,7 @@ func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 // fault is active. The crash of a replica does not count as an active fault, because another
 // replica should take over.
 func workResumes(p *timeline.Pass) {
-	if !p.IsApplication() {
+	if !p.HasReplicas() {
 		return
 	}
 	// last is the start of the current idle time. The first idle time starts with the first event,

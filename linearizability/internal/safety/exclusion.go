@@ -43,7 +43,7 @@ func MutualExclusion(p *timeline.Pass) {
 		// found the lock full. The acquires of a replica are not visible, so each hold is a case.
 		cases := len(holds)
 		excess := 0
-		if !p.IsApplication() {
+		if !p.HasReplicas() {
 			cases, excess = p.Contention(ExcusingModel(p), p.Index.Locks[lock], holds)
 		}
 		p.Tally[index.NotExempt] += cases
@@ -170,7 +170,7 @@ func endedBefore(h *index.Hold, k *index.Call) bool {
 // recorded late, so its hold may have ended earlier by [limits.WorkSlack], plus any time in which
 // the host stalled meanwhile.
 func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
-	if !p.IsApplication() {
+	if !p.HasReplicas() {
 		return timeline.OwnEnd
 	}
 	return func(h *index.Hold) time.Duration {
@@ -200,7 +200,7 @@ func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 // A server fault excuses any hold.
 func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
-	case p.IsApplication():
+	case p.HasReplicas():
 		return min(p.ServerFault(h), workUnderWay(p, h))
 	case p.Profile.HasDeadline(h.Client):
 		// An expiry is no excuse, because the deadline should have ended the hold first.
@@ -270,7 +270,7 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		s.Note = "granted to a second thread"
 		s.Lacks = "exclusion between threads"
 		why = index.ExemptOwnLease
-	case p.IsApplication():
+	case p.HasReplicas():
 		s.Kind = verdict.StaleHolder
 		s.Lacks = lacksCancellation
 	default:
@@ -291,7 +291,7 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 			s.Events = append(s.Events, h.Confirmation)
 		}
 	}
-	if !p.IsApplication() {
+	if !p.HasReplicas() {
 		return s
 	}
 
@@ -319,7 +319,7 @@ func tokensRise(p *timeline.Pass) {
 	// A probe checks tokens even if they are not promised, because an adapter that reports tokens
 	// offers them for fencing.
 	fences := p.Promises.Tokens || p.IsProbe()
-	if !fences || p.Permits() > 1 || p.IsApplication() {
+	if !fences || p.Permits() > 1 || p.HasReplicas() {
 		return
 	}
 	for lock, holds := range p.Holds {

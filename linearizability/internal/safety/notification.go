@@ -25,7 +25,7 @@ var notificationRules = []timeline.Rule{
 // The history does not show when a lease ends at the server, so the proof of a loss is that another
 // client, the rival, was granted the lock.
 func lossSignaled(p *timeline.Pass) {
-	if !p.Profile.LossSignal || p.IsApplication() {
+	if !p.Profile.LossSignal || p.HasReplicas() {
 		return
 	}
 	for _, h := range p.AllHolds() {

@@ -53,8 +53,7 @@ type Timeline struct {
 }
 
 // New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
-// is never nil: a history that is not that of a probe gets an empty Profile. Use IsProbe to tell
-// the two apart.
+// is never nil: a history that is not that of a probe gets an empty Profile.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
 	t.End = x.End
@@ -63,10 +62,10 @@ func New(x *index.Index, p history.Params) *Timeline {
 	for _, l := range x.Locks {
 		t.Holds = append(t.Holds, l.Holds)
 	}
-	if p.Profile != nil {
+	if t.IsProbe() {
 		t.readProbe()
 	}
-	if t.IsApplication() {
+	if t.HasReplicas() {
 		t.readWork()
 	}
 	return t
@@ -113,9 +112,6 @@ func (t *Timeline) readWork() {
 // index of a history without the stalls.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
-	if !t.IsProbe() {
-		p.Profile = nil // New has set an empty Profile, with which the history would count as a probe
-	}
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
 	return New(x, p)
 }
@@ -142,10 +138,7 @@ func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) in
 }
 
 // IsProbe reports whether the history is that of a probe.
-func (t *Timeline) IsProbe() bool { return t.requests != nil }
-
-// IsApplication reports whether the clients are replicas of an unmodified program.
-func (t *Timeline) IsApplication() bool { return t.Profile.Work != history.Work{} }
+func (t *Timeline) IsProbe() bool { return t.Kind.IsProbe() }
 
 // Permits returns how many exclusive holders a lock may have at once: 1, or more for a semaphore.
 func (t *Timeline) Permits() int { return max(1, t.Promises.Holders) }
