@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/workload/bench"
-	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
 // programArgument makes the test binary serveProgram.
