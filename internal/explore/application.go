@@ -18,13 +18,34 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A PlayFunc calls replica.Play for one application.
+// PlayApplication plays one probe with the workload that suits app: tasks.Play or leader.Play.
+func PlayApplication(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
+) (*executor.Result, error) {
+	if app.Task != "" {
+		return tasks.Play(ctx, app, s, backends, l)
+	}
+	return leader.Play(ctx, app, s, backends, l)
+}
+
+// applicationParams returns the checker's parameters for a probe of an application.
+func applicationParams(s scenario.Scenario) history.Params {
+	if s.Application != nil && s.Application.Task != "" {
+		return tasks.Params(s)
+	}
+	return leader.Params(s)
+}
+
+// A PlayFunc calls PlayApplication for one application.
 type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 
 // MeasureApplication runs an application without a fault, and returns that run, whose probe has the profile. Unless
@@ -77,7 +98,7 @@ func measureCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, m *hi
 
 // crashLeader returns a run in which the leader crashes, and the time of the takeover or 0.
 func crashLeader(ctx context.Context, play PlayFunc, s scenario.Scenario, m history.Profile) (*executor.Result, scenario.Duration, error) {
-	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}
+	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: leader.Leader}, Fault: fault.Fault{Effect: fault.Crash}, Profile: m}
 	var takeover scenario.Duration
 	var crashed bool
 	crash, err := playCrash(ctx, play, s, func(r *executor.Result) bool {
@@ -177,7 +198,7 @@ func (e *engine) probeApplication(ctx context.Context) error {
 		e.add(*calm.Scenario.Probe).optional = false
 	}
 	// A probe lasts about as long as that of the crash, if it ended. One more wave confirms the findings.
-	each := timing.ApplicationProbe(crash.Counters.Wall, limits.WorkLimit(e.Profile, replica.Params(calm.Scenario).TTL))
+	each := timing.ApplicationProbe(crash.Counters.Wall, limits.WorkLimit(e.Profile, applicationParams(calm.Scenario).TTL))
 	workers := e.workers(executor.Fresh)
 	e.queue.window.startAt(workers)
 	waves := time.Duration((len(e.selected())+workers-1)/workers + 1)
@@ -281,15 +302,15 @@ func (e *engine) planLeader(calm *executor.Result) {
 	if work.Job {
 		starting = append(starting, leading...)
 	}
-	e.addSupported(calm, append(replica.Probes(work, replica.Params(calm.Scenario).TTL), replica.StartProbes(e.startSites(starting), work.Job)...))
+	e.addSupported(calm, append(leader.Probes(work, leader.Params(calm.Scenario).TTL), leader.StartProbes(e.startSites(starting), work.Job)...))
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.samples[len(e.samples)-1]), onlyWaits)
-	e.addSupported(calm, replica.TakeoverProbes(e.startSites(takeover)))
+	e.addSupported(calm, leader.TakeoverProbes(e.startSites(takeover)))
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.noteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
 	for i, requests := range [][]wire.Request{starting, leading, waiting} {
-		call := Call{Step: []string{replica.Starting, replica.Leader, replica.Standby}[i]}
+		call := Call{Step: []string{leader.Starting, leader.Leader, leader.Standby}[i]}
 		for _, q := range requests {
 			if !slices.Contains(call.Ops, q.Op) {
 				call.Ops = append(call.Ops, q.Op)

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -42,9 +42,9 @@ func TestAdviceToStopIsForLeaders(t *testing.T) {
 		h    history.Events
 		want bool
 	}{
-		{replica.Leader, history.Events{starts, works, cut, works}, true},
-		{replica.Leader, history.Events{starts, works, cut, starts, works}, false},
-		{replica.Standby, history.Events{starts, cut, works}, false},
+		{leader.Leader, history.Events{starts, works, cut, works}, true},
+		{leader.Leader, history.Events{starts, works, cut, starts, works}, false},
+		{leader.Standby, history.Events{starts, cut, works}, false},
 	} {
 		r := &executor.Result{History: c.h}
 		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: c.step}, Fault: fault.Fault{Effect: fault.Partition}}

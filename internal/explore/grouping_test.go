@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -35,7 +36,7 @@ func lockProbes() []script.Probe {
 func applicationProbes() []script.Probe {
 	probes := []script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}
 	for _, name := range []fault.Effect{fault.ResetRequest, fault.ErrorReply, fault.ConflictReply} {
-		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Leader, Index: 1}, Fault: fault.Fault{Effect: name}})
+		probes = append(probes, script.Probe{Script: replica.InTurn, Point: script.Point{Step: leader.Leader, Index: 1}, Fault: fault.Fault{Effect: name}})
 	}
 	return probes
 }

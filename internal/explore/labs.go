@@ -49,7 +49,7 @@ func (l labs) play(ctx context.Context, s scenario.Scenario, a assignment) (r *e
 	case a.TriesSharing && l.subject.Program != nil:
 		err = l.trySharing(ctx, s)
 	case l.replicas != nil:
-		r, err = replica.Play(ctx, l.subject.Application, s, l.lab.Backends, l.replicas)
+		r, err = PlayApplication(ctx, l.subject.Application, s, l.lab.Backends, l.replicas)
 	case l.serverLab != nil && disturbsServer(*s.Probe):
 		r, err = library.Play(ctx, l.serverLab, l.subject, s, a.Placement, a.Samples > 0)
 	default:

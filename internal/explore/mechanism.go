@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -242,7 +242,7 @@ func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 	case f.Impact() == fault.Pauses:
 		m.trigger = paused
 	case f.Target == fault.Store: // it hits the leader too, and mostly shows what a partition of that does
-		m.call = replica.Leader
+		m.call = leader.Leader
 	}
 	return m
 }

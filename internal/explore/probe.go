@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
@@ -44,7 +45,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c C
 	case errors.Is(err, errFailFast):
 		e.Incomplete = err.Error()
 		e.note(e.Incomplete)
-	case failed && !errors.Is(err, executor.ErrBypassed) && !errors.Is(err, replica.ErrTakesTurns):
+	case failed && !errors.Is(err, executor.ErrBypassed) && !errors.Is(err, leader.ErrTakesTurns):
 		e.Incomplete = "an error ended the run: " + err.Error() // what was found until then still counts
 		e.note(e.Incomplete)
 	default:

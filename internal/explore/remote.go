@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -72,7 +72,7 @@ type envelope struct {
 var errProgram error = &program.Error{Reason: errors.New("failed")}
 
 // knownErrors are the errors that the engine tells apart.
-var knownErrors = []error{errProgram, errNoServer, errors.ErrUnsupported, executor.ErrSetup, executor.ErrBypassed, replica.ErrTakesTurns, world.ErrOpen}
+var knownErrors = []error{errProgram, errNoServer, errors.ErrUnsupported, executor.ErrSetup, executor.ErrBypassed, leader.ErrTakesTurns, world.ErrOpen}
 
 // A remoteError is the error of a job that a Worker has played.
 type remoteError struct {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -113,7 +113,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	overloaded := e.queue.window.overloaded()
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
-	case errors.Is(err, replica.ErrTakesTurns):
+	case errors.Is(err, leader.ErrTakesTurns):
 		return err
 	case unsupported && x.hasEvidence():
 		r = e.unknown(x, r, err)

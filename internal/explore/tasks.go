@@ -13,18 +13,19 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // crashWorker returns a run in which a replica crashes during a task, and adds to m how long that task had to wait.
 func crashWorker(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile) (*executor.Result, error) {
-	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: replica.Work}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
+	s.Probe = &script.Probe{Script: replica.InTurn, Point: script.Point{Step: tasks.Work}, Fault: fault.Fault{Effect: fault.Crash}, Profile: *m}
 	crash, err := playCrash(ctx, play, s, func(r *executor.Result) bool { return r.Outcome.Status != executor.ProbeNotReached })
 	if err != nil {
 		return nil, err
 	}
-	_, wait := replica.Redelivery(crash)
+	_, wait := tasks.Redelivery(crash)
 	m.Takeover, m.Permanent = cmp.Or(history.Duration(wait), s.TTL), wait == 0
 	m.Lease = m.Takeover
 	return crash, nil
@@ -33,10 +34,10 @@ func crashWorker(ctx context.Context, play PlayFunc, s scenario.Scenario, m *his
 // planTasks is like planLeader, for an application with tasks.
 func (e *engine) planTasks(calm *executor.Result) {
 	m := e.Profile.Work.Tasks
-	e.addSupported(calm, replica.TaskProbes(replica.Params(calm.Scenario)))
-	for _, step := range []string{replica.Claim, replica.Ack} {
+	e.addSupported(calm, tasks.Probes(tasks.Params(calm.Scenario)))
+	for _, step := range []string{tasks.Claim, tasks.Ack} {
 		call := Call{Step: step}
-		for _, kind := range replica.TaskRequests(m, step) {
+		for _, kind := range tasks.Requests(m, step) {
 			op, _, _ := strings.Cut(kind, ":")
 			call.Ops = append(call.Ops, op)
 		}
@@ -48,7 +49,7 @@ func (e *engine) planTasks(calm *executor.Result) {
 	if declared := e.subject.Application.TTL; declared > 0 && e.Profile.Takeover.D() > timing.OverdueExpiry(declared.D()) {
 		e.note("an interrupted task waited for more than twice the --ttl, so the time limits count from that")
 	}
-	if replica.TooShort(m) {
+	if tasks.TooShort(m) {
 		e.noteNotTested("faults during a task", "the tasks are over too soon; let each take 0.3s")
 	}
 	if !e.Profile.Permanent && m.Ends && m.Length < e.Profile.Takeover {
@@ -99,7 +100,7 @@ func taskMechanism(r *executor.Result, s verdict.Symptom) mechanism {
 
 // taskMoments has the words for each step at a replica.
 var taskMoments = map[string]string{
-	replica.Idle: " between tasks", replica.Claim: " in the claim", replica.Work: " during a task", replica.Ack: " in the acknowledgment",
+	tasks.Idle: " between tasks", tasks.Claim: " in the claim", tasks.Work: " during a task", tasks.Ack: " in the acknowledgment",
 }
 
 // describeTask returns the title of a finding about tasks, and what to do about it.
@@ -110,7 +111,7 @@ func describeTask(r *executor.Result, s verdict.Symptom) (title, advice string) 
 		if f.Impact() != fault.Skews {
 			cause += taskMoments[r.Scenario.Probe.Point.Step]
 		}
-		if replica.StaysDown(*r.Scenario.Probe) {
+		if tasks.StaysDown(*r.Scenario.Probe) {
 			cause += ", with no restart,"
 		}
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -150,11 +151,11 @@ func (m mechanism) advice(p script.Probe, grade verdict.Grade) string {
 func applicationCause(p script.Probe) string {
 	cause := cmp.Or(p.Fault.Noun(), "a start without any fault")
 	switch {
-	case p.Point.Step == replica.Starting:
+	case p.Point.Step == leader.Starting:
 		cause += " at the start"
-	case p.Point.Step == replica.Takeover:
+	case p.Point.Step == leader.Takeover:
 		cause += " in a takeover"
-	case p.Point.Step == replica.Standby:
+	case p.Point.Step == leader.Standby:
 		cause += " in a standby"
 	case p.Fault.Class == fault.WorkRequests:
 		cause += " during the work"
@@ -182,7 +183,7 @@ func describeApplication(r *executor.Result, s verdict.Symptom) (title, advice s
 	case p.Fault.Effect == fault.KillMain:
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
-	case s.Kind == verdict.Stuck && p.Point.Step == replica.Leader && r.Outcome.StandbyTookLock:
+	case s.Kind == verdict.Stuck && p.Point.Step == leader.Leader && r.Outcome.StandbyTookLock:
 		return idle, "A standby got the lock, but did not keep working. It must work or give the lock up. If it has to warm up, let it do that first."
 	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
 		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
@@ -199,13 +200,13 @@ func describeApplication(r *executor.Result, s verdict.Symptom) (title, advice s
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:
 		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
-	case p.Point.Step == replica.Takeover:
+	case p.Point.Step == leader.Takeover:
 		return cause + " lets two replicas work", "Replace a stale lock in one atomic request, which fails if another replica has done so first."
-	case p.Point.Step == replica.Starting:
+	case p.Point.Step == leader.Starting:
 		return cause + " lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
-	case p.Point.Step == replica.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
+	case p.Point.Step == leader.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
 		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
-	case p.Point.Step == replica.Standby || !ledAtFault(r.History, s):
+	case p.Point.Step == leader.Standby || !ledAtFault(r.History, s):
 		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. An error or a timeout is no grant."
 	}
 	return unlocked, "Stop all work before the lease ends, counted from the last renewal that succeeded, and as soon as the lock is lost."

@@ -150,7 +150,7 @@ func (s Scenario) validateProbe() error {
 		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.ForProbes().Kind)
 	case s.Application != nil:
 		// The probe's script is not checked here, because the scripts for applications are defined
-		// in internal/workload/replica.
+		// in internal/workload.
 		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)

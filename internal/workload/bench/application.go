@@ -23,7 +23,9 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -54,7 +56,7 @@ func (c FailoverConfig) validateApplication() error {
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
 	limiter := &replica.Limiter{Busy: explore.BusyHost()}
 	play := func(s scenario.Scenario) (*executor.Result, error) {
-		return replica.Play(ctx, c.Subject.Application, s, c.Backends, limiter)
+		return explore.PlayApplication(ctx, c.Subject.Application, s, c.Backends, limiter)
 	}
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
@@ -71,14 +73,16 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	b.Server = calm.Server
 	failures := c.Failures
 	m := calm.Scenario.Probe.Profile
-	step := replica.Leader // what the replica is doing when it fails
+	step := leader.Leader  // what the replica is doing when it fails
 	add := (*tally).addGap // takes the sample from a trial
+	params := leader.Params
 	if calm.Params.Kind == history.KindTasks {
 		if m.Permanent {
 			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
 		}
-		step = replica.Work
+		step = tasks.Work
 		add = (*tally).addRedelivery
+		params = tasks.Params
 	}
 	if len(failures) == 0 {
 		// A partition makes sense only if the replicas were seen to send requests.
@@ -114,7 +118,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		err := cmp.Or(errs...)
 		b.addCell(&t, result.FailoverName, err != nil,
 			result.Label{Key: result.FailureLabel, Value: string(failure)},
-			result.Label{Key: result.TTLLabel, Value: humanize.Duration(replica.Params(s).TTL)})
+			result.Label{Key: result.TTLLabel, Value: humanize.Duration(params(s).TTL)})
 		if err != nil {
 			return err
 		}
@@ -142,7 +146,7 @@ func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 // addRedelivery adds the sample of a trial in which the replicas share tasks. The sample is the
 // time from the failure until the interrupted task began again.
 func (t *tally) addRedelivery(r *executor.Result) {
-	switch task, wait := replica.Redelivery(r); {
+	switch task, wait := tasks.Redelivery(r); {
 	case task == nil:
 		// The failure interrupted no task, so there is no sample.
 	case wait > 0:

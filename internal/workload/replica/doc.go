@@ -1,9 +1,10 @@
-// Package replica probes an unmodified program, called an application. It runs up to three copies of
-// the program, injects a fault, and records what the copies do. The result is a history for package
-// linearizability to check; this package decides no verdict.
+// Package replica runs and supervises up to three copies of an unmodified program, called an
+// application, and records what the copies do. The result is a history for package linearizability
+// to check; this package decides no verdict.
 //
-// Begin reading at [Play], which runs one probe. Then read steps.go for an application with a leader,
-// or task_steps.go for an application with tasks.
+// What the copies are meant to do is the business of a workload, such as package leader or package
+// tasks. A workload creates a [Group] for each probe, and plays it with [Hooks] that direct the
+// replicas and interpret their output. Begin reading at [Group.Play].
 //
 // # Replicas and their work
 //
@@ -20,16 +21,8 @@
 // The user may give two more shell commands. The set-up command (--setup) prepares the server before
 // the replicas start. The load (--load) runs beside the replicas and gives them something to do.
 //
-// # Kinds of applications
-//
-// In an application with a leader, only one replica may work at a time. That replica is the leader,
-// and the replicas that wait for its lock are standbys. The program is a service if it works until it
-// is stopped, and a job if it exits when it has done its work, as a migration does.
-//
-// In an application with tasks, all replicas work, and each task must run once. The patterns --task
-// and --done match the line or request with which a task begins and ends, and capture the task's ID.
-// The claim is the requests with which a replica takes a task, and the acknowledgment is the requests
-// with which it reports that the task is done. A run of a task is one attempt at the task.
+// The program is a service if it works until it is stopped, and a job if it exits when it has done
+// its work, as a migration does.
 //
 // # Probes
 //
@@ -39,44 +32,26 @@
 // derives the lengths of its waits from it. If a run shows that the user's command or flags are
 // wrong, it ends with a set-up error, which wraps executor.ErrSetup and says what to change.
 //
-// A probe (script.Probe) names a fault, the step at which the fault begins, such as [Leader] or
-// [Claim], and a reaction. The reaction selects a variant of what happens while the fault lasts: with
+// A probe (script.Probe) names a fault, the step at which the fault begins, such as [Server],
+// and a reaction. The reaction selects a variant of what happens while the fault lasts: with
 // [Terminated], for example, the replica also gets SIGTERM. The code that starts the replicas and
 // injects the fault is called the probe's script.
 //
 // The three replicas have the roles of package script. Replica 0 is the victim, which the fault hits.
 // Replica 1 is the contender, which competes with the victim for the lock. Replica 2 is the observer,
-// which only some probes start. In an application with tasks, any replica can be the victim.
+// which only some probes start. A workload may also choose the victim during the probe.
 //
 // # Files
-//
-// These files run the replicas of any application:
 //
 //	play.go         runs one probe, and returns its record
 //	group.go        the replicas of a probe, and ways to wait for them
 //	replica.go      supervises one replica
 //	work.go         which requests are work, and which are the lock's
-//	load.go         runs the load, and reads the IDs of tasks from its output
+//	load.go         runs the load
+//	probes.go       what the probes of all applications have in common
 //	environment.go  the placeholders and environment variables of a command
 //	inherit.go      the variables that a command inherits from this process
 //	stores.go       the variables by which programs find their servers
 //	secrets.go      masks the secrets in an application's commands
 //	limiter.go      limits how many probes run side by side
-//
-// These files are for an application with a leader:
-//
-//	probes.go   lists the probes
-//	steps.go    the scripts: when replicas start, and when faults begin and end
-//	measure.go  the first run, and the profile that is measured from it
-//	lease.go    which requests renew or release the lock
-//	exits.go    whether a replica has failed only because the lock was held
-//	turns.go    whether the replicas take turns, and so have no leader
-//
-// These files are for an application with tasks:
-//
-//	task_probes.go    lists the probes
-//	task_steps.go     the scripts: when replicas start, and when faults begin and end
-//	task_measure.go   the first run, and the profile that is measured from it
-//	task_events.go    which lines and requests begin or end a task
-//	task_requests.go  which requests claim or acknowledge a task
 package replica

@@ -31,9 +31,9 @@ var placeholder = regexp.MustCompile(`\$?\{[a-z-]+\}`)
 // serverPlaceholder matches the placeholders that say where the server is.
 var serverPlaceholder = regexp.MustCompile(`\{(url|address|host|port|kubeconfig)\}`)
 
-// reduced is appended to the error message for a command that may have failed because it does not get
-// the user's usual environment variables.
-const reduced = "\nnote: commands get a reduced environment and an empty HOME" +
+// EnvironmentNote is appended to the error message for a command that may have failed because it does
+// not get the user's usual environment variables.
+const EnvironmentNote = "\nnote: commands get a reduced environment and an empty HOME" +
 	"\nnote: stores other than the backend are at the closed port " + closedAddress +
 	"\nnote: pass a variable with --env NAME or --env NAME=VALUE"
 
@@ -60,6 +60,13 @@ type site struct {
 	direct   subjects.Server // how to reach the server without any proxy
 	lock     string          // the value of {lock}: a random name for this probe's lock
 	dir      string          // the probe's temporary directory
+}
+
+// ForAnyProbe returns the regular expression pattern with this probe's values of {lock} and
+// {namespace} replaced by expressions that match the values of any probe. A pattern in the profile
+// needs that, because each probe has its own values.
+func (g *Group) ForAnyProbe(pattern string) string {
+	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
 
 // newEnvironment returns the environment of a command that reaches the server at the addresses in

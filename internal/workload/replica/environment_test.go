@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
@@ -23,7 +24,7 @@ func environmentOf(t *testing.T, backendName string, a subjects.Application) map
 	file := filepath.Join(t.TempDir(), "env")
 	script := `GIVEN="{free-port} {free-port}" PORTS=$(cat {dir}/../{name}/port-* | xargs) FILES=$(ls -A "$HOME" 2>&1) KUBECONFIG_TEXT=$(cat "$KUBECONFIG") env >` + file + "; echo EADDRINUSE; false"
 	a.Command, a.Work = []string{"sh", "-c", script}, "tick"
-	server, err := backend.Find(nil, backend.TCPPrefix+startStore(t))
+	server, err := backend.Find(nil, backend.TCPPrefix+apptest.StartStore(t))
 	if err != nil {
 		t.Fatal(err)
 	}

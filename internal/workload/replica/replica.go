@@ -29,13 +29,11 @@ type journal struct {
 	d *executor.Driver
 	// secrets masks the passwords and keys in text that goes into the history.
 	secrets *redact.Redactor
-	// work matches the lines of output that are units of work. It is nil if the application has
-	// tasks, or if only requests count as work.
-	work *regexp.Regexp
-	// tasks follows the application's tasks. It is nil for an application with a leader.
-	tasks *taskTracker
+	// hooks are the parts of the probe that the workload supplies.
+	hooks Hooks
 
-	// mu guards the calls of advances, tasks.log, the state of each replica, and group.load.
+	// mu guards the calls of advances and of hooks.Event, and the state of each replica; see
+	// Group.Lock.
 	mu sync.Mutex
 	// advances reports whether an event shows the application making progress; see
 	// history.Work.Progress. It remembers earlier events, so it must be called for each event in
@@ -43,32 +41,32 @@ type journal struct {
 	advances func(history.Event) bool
 }
 
-// A state sums up what a replica has done so far, in all its processes. Times count from the start of
+// A State sums up what a replica has done so far, in all its processes. Times count from the start of
 // the probe, and are 0 if the event has not happened yet.
-type state struct {
-	// units counts the units of work, or the tasks that the replica has begun.
-	units int
-	// lines counts the lines of output that are not work.
-	lines int
-	// exits counts the processes that have ended, for any reason.
-	exits int
-	// failures counts the processes that have exited with an error.
-	failures int
-	// started is when the replica's latest process started.
-	started time.Duration
-	// asked is when the replica last sent one of the lock's requests.
-	asked time.Duration
-	// progress is when the replica last did a unit of work or began a task. The successful exit of a
+type State struct {
+	// Units counts the units of work, or the tasks that the replica has begun.
+	Units int
+	// Lines counts the lines of output that are not work.
+	Lines int
+	// Exits counts the processes that have ended, for any reason.
+	Exits int
+	// Failures counts the processes that have exited with an error.
+	Failures int
+	// Started is when the replica's latest process started.
+	Started time.Duration
+	// Asked is when the replica last sent one of the lock's requests.
+	Asked time.Duration
+	// Progress is when the replica last did a unit of work or began a task. The successful exit of a
 	// job that has nothing left to do counts too.
-	progress time.Duration
+	Progress time.Duration
 }
 
-// A replica supervises one copy of the program, much as systemd would. While the program is wanted,
+// A Replica supervises one copy of the program, much as systemd would. While the program is wanted,
 // the replica starts a new process whenever the previous process has exited. It implements
 // world.Client.
-type replica struct {
+type Replica struct {
 	*journal
-	state   state         // guarded by journal.mu
+	state   State         // guarded by journal.mu
 	index   int           // the replica's client number in the history and in the log of requests
 	host    world.Host    // starts processes so that the replica's faults reach them
 	command []string      // the program and its arguments, with the placeholders still in them
@@ -90,17 +88,17 @@ type replica struct {
 }
 
 const (
-	// restartDelay is the time from the exit of a service to its next start.
-	restartDelay = time.Second
+	// RestartDelay is the time from the exit of a service to its next start.
+	RestartDelay = time.Second
 	// repeatDelay is the time from the exit of a job, or of the load, to its next start. It is short
 	// because a job that finds the lock held may exit at once, and must try again while the holder is
 	// still working. Otherwise a lock that ends before the work does would go unnoticed.
 	repeatDelay = 200 * time.Millisecond
 )
 
-// start asks Run to start the program, and to restart it after each exit. It does not wait for the
+// Start asks Run to start the program, and to restart it after each exit. It does not wait for the
 // process to start.
-func (r *replica) start() {
+func (r *Replica) Start() {
 	r.wanted.Store(true)
 	select {
 	case r.wake <- struct{}{}:
@@ -108,9 +106,19 @@ func (r *replica) start() {
 	}
 }
 
+// KeepDown prevents the next start of the program, until Start is called. It does not end the current
+// process.
+func (r *Replica) KeepDown() { r.wanted.Store(false) }
+
+// Wanted reports whether the program is meant to run, and so is restarted after an exit.
+func (r *Replica) Wanted() bool { return r.wanted.Load() }
+
+// Index returns the replica's client number in the history and in the log of requests.
+func (r *Replica) Index() int { return r.index }
+
 // Crash implements world.Client. The world calls it just before it kills the replica's process. The
-// program then stays down until start is called.
-func (r *replica) Crash() {
+// program then stays down until Start is called.
+func (r *Replica) Crash() {
 	r.starting.Lock()
 	defer r.starting.Unlock()
 	r.wanted.Store(false)
@@ -119,7 +127,7 @@ func (r *replica) Crash() {
 
 // Run implements world.Client. It runs one process after another whenever the program is wanted,
 // until ctx ends.
-func (r *replica) Run(ctx context.Context) {
+func (r *Replica) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-r.wake:
@@ -140,7 +148,7 @@ var portInUse = regexp.MustCompile(`(?i)address already in use|EADDRINUSE`)
 
 // runOnce starts one process, waits for its exit, and adds the exit to the history. It returns an
 // error only if the probe cannot go on; a process that fails is merely recorded.
-func (r *replica) runOnce(ctx context.Context) error {
+func (r *Replica) runOnce(ctx context.Context) error {
 	said := new(lastWords)
 	p, err := r.launch(said)
 	if p == nil {
@@ -158,7 +166,7 @@ func (r *replica) runOnce(ctx context.Context) error {
 		e.Phase = history.Fail
 		e.Detail = strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said), ": ")
 	}
-	r.note(e)
+	r.Note(e)
 	if e.Phase == history.Fail && portInUse.MatchString(p.Output()) {
 		return setupError("the replicas collide on a port; give each its own with {free-port}, or turn that listener off%s",
 			lastOutput("program", p))
@@ -168,7 +176,7 @@ func (r *replica) runOnce(ctx context.Context) error {
 
 // launch starts a process, and arranges for the lines that it prints to be added to the history and
 // to said. If the program is no longer wanted, launch returns neither a process nor an error.
-func (r *replica) launch(said *lastWords) (*live.Process, error) {
+func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
 	if !r.wanted.Load() {
@@ -178,26 +186,20 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	if err := r.env.writePorts(); err != nil {
 		return nil, err
 	}
-	r.note(history.Event{Op: history.OpStart, Phase: history.Info, Detail: "starts"})
+	r.Note(history.Event{Op: history.OpStart, Phase: history.Info, Detail: "starts"})
 	// A private key spans several lines, so masking it takes a filter that sees all lines in order.
 	var keys redact.KeyFilter
 	p, err := r.host.Start(command, variables, func(line string) {
-		e := history.Event{Op: history.OpOutput, Phase: history.Info, Detail: keys.Line(line)}
-		if r.tasks != nil && r.noteTask(0, line) != "" {
-			return // the line begins or ends a task, and noteTask has recorded it
-		}
-		if r.work != nil && r.work.MatchString(line) {
-			e.Op = history.OpWork
-		}
-		if strings.TrimSpace(line) != "" {
-			r.note(e)
-			said.add(e.Detail)
+		text := keys.Line(line)
+		if op, record := r.hooks.Line(r, line); record && strings.TrimSpace(line) != "" {
+			r.Note(history.Event{Op: op, Phase: history.Info, Detail: text})
+			said.add(text)
 		}
 	})
 	if errors.Is(err, errors.ErrUnsupported) {
 		return nil, err
 	} else if err != nil {
-		return nil, setupError("%v"+reduced, err)
+		return nil, setupError("%v"+EnvironmentNote, err)
 	}
 	r.killed.Store(0)
 	r.process.Store(p)
@@ -205,14 +207,14 @@ func (r *replica) launch(said *lastWords) (*live.Process, error) {
 	return p, nil
 }
 
-// maxLines is how many lines of ordinary output are kept of each replica, and of the load. A program
+// MaxLines is how many lines of ordinary output are kept of each replica, and of the load. A program
 // may print without end, so later lines are dropped.
-const maxLines = 5000
+const MaxLines = 5000
 
-// note adds an event of r to the history, and updates r.state. If e.At is 0, the event gets the
-// current time. To keep the history small, note drops a unit of work that closely follows the
-// previous unit, and any output beyond maxLines.
-func (r *replica) note(e history.Event) {
+// Note adds an event of r to the history, and updates r.state. If e.At is 0, the event gets the
+// current time. To keep the history small, Note drops a unit of work that closely follows the
+// previous unit, and any output beyond MaxLines.
+func (r *Replica) Note(e history.Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.At = cmp.Or(e.At, int64(r.d.Now()))
@@ -225,52 +227,56 @@ func (r *replica) note(e history.Event) {
 	s := &r.state
 	switch e.Op {
 	case history.OpStart:
-		s.started = e.Time()
+		s.Started = e.Time()
 	case history.OpWork:
-		if (e.Time() - s.progress).Abs() < workEvery {
+		if (e.Time() - s.Progress).Abs() < workEvery {
 			return
 		}
-		s.units++
+		s.Units++
 	case history.OpOutput:
-		s.lines++
-		if s.lines > maxLines {
+		s.Lines++
+		if s.Lines > MaxLines {
 			return
 		}
 	case history.OpExit:
-		s.exits++
+		s.Exits++
 		if e.Phase == history.Fail {
-			s.failures++
+			s.Failures++
 		}
 	case history.OpTask:
 		if e.Phase == history.Invoke {
-			s.units++
+			s.Units++
 		}
 	}
-	if r.tasks != nil {
-		r.tasks.log.Add(e)
+	if r.hooks.Event != nil {
+		r.hooks.Event(e)
 	}
 	if r.advances(e) {
-		s.progress = max(s.progress, e.Time())
+		s.Progress = max(s.Progress, e.Time())
 	}
 	e.Detail = strings.ToValidUTF8(r.secrets.Slice(e.Detail, 0, min(len(e.Detail), maxText)), "")
 	r.d.Note(e)
 	r.d.Notify()
 }
 
-// status returns a copy of r.state. If there is no server, the lock may send no request that can be
+// Status returns a copy of r.state. If there is no server, the lock may send no request that can be
 // seen, so the replica counts as having asked for the lock when its process started.
-func (r *replica) status() state {
+func (r *Replica) Status() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.d.HasServer() {
-		r.state.asked = max(r.state.asked, r.state.started)
+		r.state.Asked = max(r.state.Asked, r.state.Started)
 	}
 	return r.state
 }
 
-// runs reports whether the latest process of r is still running. After a fault that kills only the
+// StatusLocked returns a copy of r.state to a caller that holds Group.Lock. Unlike Status, it does
+// not count a start as asking for the lock.
+func (r *Replica) StatusLocked() State { return r.state }
+
+// Runs reports whether the latest process of r is still running. After a fault that kills only the
 // main process, runs stays true until the children of that process have exited too.
-func (r *replica) runs() bool {
+func (r *Replica) Runs() bool {
 	// Wait for a start in progress, because a new process may work before launch has stored it.
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -286,9 +292,9 @@ func (r *replica) runs() bool {
 	}
 }
 
-// unconnected reports whether r has a proxy to the server, but none of its processes has ever
+// Unconnected reports whether r has a proxy to the server, but none of its processes has ever
 // connected to the proxy.
-func (r *replica) unconnected() bool { return r.d.HasServer() && !r.host.Connected() }
+func (r *Replica) Unconnected() bool { return r.d.HasServer() && !r.host.Connected() }
 
 // setupError returns an error that blames the user's command or flags, rather than the program's
 // lock. It wraps executor.ErrSetup.
@@ -307,3 +313,24 @@ func lastOutput(whose string, p *live.Process) string {
 	lines := strings.Split(p.Output(), "\n")
 	return "\nlast output of the " + whose + ":\n" + strings.Join(lines[max(0, len(lines)-shown):], "\n")
 }
+
+// A lastWords watches the output of a process, and keeps the line that most likely explains why the
+// process failed.
+type lastWords struct {
+	line      string // the last line so far
+	errorLine string // the last line that matches errorWord, or ""
+}
+
+// errorWord matches a line of output that looks like an error message.
+var errorWord = regexp.MustCompile(`(?i)error|exception|fail|fatal|panic`)
+
+// add takes note of the next line of output.
+func (l *lastWords) add(line string) {
+	l.line = strings.TrimSpace(line)
+	if errorWord.MatchString(line) {
+		l.errorLine = l.line
+	}
+}
+
+// String returns the last line that looks like an error message, or the very last line if none does.
+func (l *lastWords) String() string { return cmp.Or(l.errorLine, l.line) }

@@ -14,8 +14,8 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// kubernetes is the name of the Kubernetes backend.
-const kubernetes = "kubernetes"
+// Kubernetes is the name of the Kubernetes backend.
+const Kubernetes = "kubernetes"
 
 // A store says how programs usually find one kind of server. Its variables and settings have the form
 // NAME=VALUE, and the values may contain placeholders such as {address}.
@@ -73,7 +73,7 @@ var stores = map[string]store{
 		url:       "http://{address}",
 		variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"),
 	},
-	kubernetes: {
+	Kubernetes: {
 		url:       "https://{address}",
 		variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
 		settings:  []string{"POD_NAMESPACE={namespace}"},
@@ -144,7 +144,7 @@ func kubeconfig(backendName, address, namespace, caFile string, access subjects.
 	switch {
 	case access.PEM != nil:
 		cluster = object{"server": "https://" + address, "certificate-authority": caFile}
-	case strings.HasPrefix(backendName, kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
+	case strings.HasPrefix(backendName, Kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
 		cluster = object{"server": "http://" + address}
 	}
 	listOf := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }

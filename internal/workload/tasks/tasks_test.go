@@ -1,6 +1,6 @@
 //go:build linux
 
-package replica_test
+package tasks_test
 
 import (
 	"bufio"
@@ -27,7 +27,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/apptest"
 )
 
 const (
@@ -35,11 +35,18 @@ const (
 	taskLength = 300 * time.Millisecond
 )
 
+func TestMain(m *testing.M) {
+	if len(os.Args) > 4 && os.Args[1] == workerFlag {
+		worker(os.Args[2], os.Args[3], os.Args[4])
+	}
+	os.Exit(m.Run())
+}
+
 // worker is a queue's worker with some bug, or its load.
 func worker(bug, address, queue string) {
 	for i := 0; bug == "load"; i++ {
 		id := fmt.Sprint("job-", i)
-		if reply, _ := askWithin(time.Minute, address, "PUSH", queue, id); reply == "+OK" {
+		if reply, _ := apptest.AskWithin(time.Minute, address, "PUSH", queue, id); reply == "+OK" {
 			fmt.Printf("OK\nsubmitted %s at %d\n", id, time.Now().UnixMilli())
 		}
 		time.Sleep(taskLength)
@@ -50,7 +57,7 @@ func worker(bug, address, queue string) {
 		fmt.Printf("begin %s\nend %[1]s\n", id)
 	}
 	for ; ; time.Sleep(taskLength / 10) {
-		reply, err := askWithin(time.Minute, address, take, queue, "next")
+		reply, err := apptest.AskWithin(time.Minute, address, take, queue, "next")
 		if err != nil && bug == "gives-up" {
 			time.Sleep(time.Hour)
 		}
@@ -59,7 +66,7 @@ func worker(bug, address, queue string) {
 			fmt.Println("begin", id)
 			time.Sleep(taskLength)
 			fmt.Println("end", id)
-			_, _ = askWithin(time.Minute, address, "ACK", queue, id) // if this fails, the task runs again
+			_, _ = apptest.AskWithin(time.Minute, address, "ACK", queue, id) // if this fails, the task runs again
 		}
 	}
 }
@@ -73,7 +80,7 @@ func startQueue(t *testing.T) string {
 	t.Cleanup(func() { l.Close() })
 	var mu sync.Mutex
 	queues, hidden := map[string][]string{}, map[string]time.Time{}
-	hides := map[string]time.Duration{"CLAIM": lease, "POP": time.Hour}
+	hides := map[string]time.Duration{"CLAIM": apptest.Lease, "POP": time.Hour}
 	serve := func(conn net.Conn) {
 		defer conn.Close()
 		var op, queue, id, skip string
@@ -107,7 +114,7 @@ func startQueue(t *testing.T) string {
 func workers(bug string) subjects.Application {
 	return subjects.Application{
 		Command: []string{os.Args[0], workerFlag, bug, "{address}", "{lock}"}, Load: os.Args[0] + " " + workerFlag + " load {address} {lock}",
-		Task: `^begin (\S+)`, Done: `^end (\S+)`, TTL: history.Duration(lease),
+		Task: `^begin (\S+)`, Done: `^end (\S+)`, TTL: history.Duration(apptest.Lease),
 	}
 }
 
@@ -115,11 +122,11 @@ func TestStoryFollowsTaskThatRunsTwice(t *testing.T) {
 	t.Parallel()
 	a := workers("peeks")
 	a.Delivery = history.AtMostOnce
-	s, err := run(t, startQueue(t), a)
+	s, err := apptest.Run(t, startQueue(t), a)
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "task/no-fault/ran-twice")
+	apptest.CheckKinds(t, s, "task/no-fault/ran-twice")
 	f, begins := s.Findings[0], 0
 	for _, l := range story.Of(f, 100).Lines {
 		if id, ok := strings.CutPrefix(l.Text, "begins task "); ok {
@@ -143,7 +150,7 @@ func TestTasksUnderFaults(t *testing.T) {
 		delivery   history.Delivery
 		only, want string
 	}
-	sideBySide(t, map[string]test{
+	apptest.SideBySide(t, map[string]test{
 		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
 		"not at most once":     {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
 		"loses a reply":        {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
@@ -153,11 +160,11 @@ func TestTasksUnderFaults(t *testing.T) {
 	}, func(t *testing.T, _ string, c test) {
 		a := workers(c.bug)
 		a.Delivery = c.delivery
-		s, err := run(t, queue, a, strings.Split(c.only, ",")...)
+		s, err := apptest.Run(t, queue, a, strings.Split(c.only, ",")...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, c.want)
+		apptest.CheckKinds(t, s, c.want)
 		if len(s.Findings) == 0 || s.Profile.Permanent != (c.bug == "pops") {
 			t.Errorf("no task was interrupted, or the profile is wrong: %+v", s.Profile)
 		}
@@ -176,16 +183,16 @@ func TestWrongClockMeetsShortTasks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sideBySide(t, map[string]string{"time": "task/clock/ran-twice", "monotonic": ""}, func(t *testing.T, clock, want string) {
+	apptest.SideBySide(t, map[string]string{"time": "task/clock/ran-twice", "monotonic": ""}, func(t *testing.T, clock, want string) {
 		a := workers("")
 		a.Command = []string{"python3", program, clock, "{shared}"}
 		// The load lets no backlog build up, so a worker is free to look at the claims.
 		a.Load = "while i=$((i+1)); do : >{shared}/job-$i; echo job-$i; while sleep 0.5; [ -e {shared}/job-$i ]; do :; done; done"
-		s, err := run(t, "none", a, "ack/1/clock-ahead", "ack/1/clock-behind")
+		s, err := apptest.Run(t, "none", a, "ack/1/clock-ahead", "ack/1/clock-behind")
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, want)
+		apptest.CheckKinds(t, s, want)
 		for _, r := range s.Probes {
 			checkAllReadyAtFault(t, r)
 		}
@@ -208,11 +215,11 @@ func TestTasksInRequests(t *testing.T) {
 	t.Parallel()
 	a := workers("none")
 	a.Task, a.Done = `^CLAIM .* -> (job-\d+)`, `^ACK \S+ (\S+)`
-	s, err := run(t, startQueue(t), a, "work/0/crash")
+	s, err := apptest.Run(t, startQueue(t), a, "work/0/crash")
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "")
+	apptest.CheckKinds(t, s, "")
 	if s.Count(executor.ProbeLimitation) != 1 {
 		t.Errorf("the interrupted task did not begin again: %v", s.Probes[0].History)
 	}
@@ -222,24 +229,15 @@ func TestWrongTaskSetup(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	queue := startQueue(t)
-	sideBySide(t, map[string]func(*subjects.Application){
+	apptest.SideBySide(t, map[string]func(*subjects.Application){
 		"match only once":          func(a *subjects.Application) { a.Task, a.Done = `^\w+ (job-\d+)`, "" },
 		"must match the same text": func(a *subjects.Application) { a.Done = `^end job-(\d+)` },
 		"printed the ID":           func(a *subjects.Application) { a.Load += " | sed -u p" },
 	}, func(t *testing.T, want string, spoil func(*subjects.Application)) {
 		a := workers("none")
 		spoil(&a)
-		if _, err := run(t, queue, a); !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), want) {
+		if _, err := apptest.Run(t, queue, a); !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v", err)
 		}
 	})
-}
-
-func TestTurnsNeedTask(t *testing.T) {
-	slow.Test(t)
-	t.Parallel()
-	const turns = "while :; do flock {shared}/lock sh -c 'echo job begins; sleep 0.3; echo job ends; sleep 0.2'; sleep 0.2; done"
-	if _, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", turns}, Work: "^job"}); !errors.Is(err, replica.ErrTakesTurns) {
-		t.Errorf("got %v", err)
-	}
 }

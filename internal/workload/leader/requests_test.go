@@ -1,23 +1,18 @@
-package replica
+package leader
 
 import (
-	"encoding/binary"
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/wire/wiretest"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
-
-func pgMessage(kind byte, body string) []byte {
-	return append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(4+len(body))), body...)
-}
 
 // A conversation is some requests, with their classifier.
 type conversation struct {
@@ -29,56 +24,11 @@ func (c conversation) failsIfHeld(h history.Events, job bool) bool {
 	return c.classifier.failsIfHeld(h, c.log.Since(0), job)
 }
 
-// converse returns a conversation. The nth line is at time n, and has the form
-// "CLIENT REQUEST -> REPLY". A request in lower case is for Redis, and has _ for the spaces of a script.
-// Any other is for PostgreSQL.
+// converse returns a conversation. wiretest.Converse describes the lines.
 func converse(work string, lines ...string) conversation {
-	var now time.Duration
-	c, _ := newClassifier(work, history.Work{}, new(redact.Redactor))
-	w := conversation{c, wire.NewLog(func() time.Duration { return now }, nil)}
-	conns, status := map[int]*wire.Conn{}, "I"
-	for i, line := range lines {
-		now = time.Duration(i + 1)
-		client := int(line[0] - '0')
-		request, reply, _ := strings.Cut(line[2:], arrow)
-		up, down := respExchange(request, reply)
-		isSQL := request[0] < 'a'
-		if conns[client] == nil {
-			conns[client] = w.log.NewConn(client, 0)
-			if isSQL {
-				conns[client].FromClient([]byte("\x00\x00\x00\x09\x00\x03\x00\x00\x00"))
-				conns[client].FromServer(pgMessage('Z', "I"))
-			}
-		}
-		if isSQL {
-			if next := map[string]string{"BEGIN": "T", "COMMIT": "I", "ROLLBACK": "I"}[request]; next != "" {
-				status = next
-			}
-			up, down = pgMessage('Q', request+"\x00"), append(pgResult(reply), pgMessage('Z', status)...)
-		}
-		w.log.Delivered(conns[client].FromClient(up)[0].ID)
-		conns[client].FromServer(down)
-	}
-	return w
-}
-
-func respExchange(request, reply string) (up, down []byte) {
-	up = fmt.Appendf(nil, "*%d\r\n", len(strings.Fields(request)))
-	for word := range strings.FieldsSeq(request) {
-		up = fmt.Appendf(up, "$%d\r\n%s\r\n", len(word), strings.ReplaceAll(word, "_", " "))
-	}
-	return up, []byte(strings.ReplaceAll(reply, " ", "\r\n") + "\r\n")
-}
-
-// pgResult encodes "error CODE", a value of one letter, or a command tag.
-func pgResult(reply string) []byte {
-	if code, ok := strings.CutPrefix(reply, "error "); ok {
-		return pgMessage('E', "SERROR\x00C"+code+"\x00Mno\x00\x00")
-	}
-	if len(reply) == 1 {
-		return append(pgMessage('D', "\x00\x01\x00\x00\x00\x01"+reply), pgMessage('C', "SELECT 1\x00")...)
-	}
-	return pgMessage('C', reply+"\x00")
+	secrets := new(redact.Redactor)
+	c, _ := replica.NewClassifier(work, history.Work{}, secrets)
+	return conversation{&classifier{Classifier: c, secrets: secrets}, wiretest.Converse(lines...)}
 }
 
 func TestReleases(t *testing.T) {
@@ -123,39 +73,6 @@ func TestReleases(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: the release is at %d, want %d", name, got, c.want)
-		}
-	}
-}
-
-// Client 0 leads in a run without faults. The question is whether the last line is work.
-func TestWorkExcludesRefusals(t *testing.T) {
-	const fenced, plain = " eval if_ok_then_return_redis.call('rpush',KEYS[1],1)_end 1 results -> ", " eval return_redis.call('hset',KEYS[1],1,1) 1 results -> "
-	for name, c := range map[string]struct {
-		pattern string
-		lines   []string
-		want    bool
-	}{
-		"a fence":                      {"results", []string{"0" + fenced + ":1", "1" + fenced + ":0"}, false},
-		"refusals before it led":       {"results", []string{"0" + fenced + ":0", "0" + fenced + ":1", "1" + fenced + ":0"}, false},
-		"a script without a result":    {"results", []string{"0" + fenced + "$-1", "1" + fenced + "$-1"}, true},
-		"a script that may return 0":   {"results", []string{"0" + fenced + ":1", "0" + fenced + ":0", "1" + fenced + ":0"}, true},
-		"a script without a condition": {"results", []string{"0" + plain + ":1", "1" + plain + ":0"}, true},
-		"an existing field":            {"results", []string{"0 hset results a 1 -> :1", "1 hset results a 2 -> :0"}, true},
-		"a long list":                  {"results", []string{"1 rpush results a -> :404"}, true},
-		"a conditional command":        {"results", []string{"1 set results a nx -> $-1"}, false},
-		"no row":                       {"results", []string{"1 UPDATE results SET a = 1 -> UPDATE 0"}, false},
-		"a row":                        {"results", []string{"1 UPDATE results SET a = 1 -> UPDATE 10"}, true},
-		"a reply that matches":         {"results -> [1-9]", []string{"1" + fenced + ":1"}, true},
-		"one that does not":            {"results -> [1-9]", []string{"0" + fenced + ":0", "1" + fenced + ":0"}, false},
-		"a chosen 0":                   {"results -> 0", []string{"1" + fenced + ":0"}, true},
-	} {
-		w, got := converse(c.pattern, c.lines...), false
-		for _, q := range w.log.Since(0) {
-			got = w.isWork(q)
-		}
-		later, _ := newClassifier(c.pattern, history.Work{Every: 1, AmbiguousWork: w.learned()}, w.secrets)
-		if again := later.isWork(w.log.Get(w.log.Last())); got != c.want || again != c.want {
-			t.Errorf("%s: got %t, and %t in a later run", name, got, again)
 		}
 	}
 }
@@ -230,49 +147,10 @@ func TestLockIsWhatKeepsStandbyWaiting(t *testing.T) {
 	for reply, want := range map[string]int{"f": 0, "t": 1} { // the line that is the lock's
 		c := converse("tick", "0"+lock+"t", "0"+poll, "1"+lock+reply, "1"+poll, "1"+poll, "1"+poll)
 		all := slices.DeleteFunc(c.log.Since(0), func(q wire.Request) bool { return q.Background })
-		c.ofLock = regexp.MustCompile(c.lockPattern(all, all[2:]))
+		pattern := c.lockPattern(all, all[2:])
+		c.SetLock(regexp.MustCompile(pattern))
 		if c.classOf(all[want]) != fault.LockRequests || c.classOf(all[1-want]) != fault.WorkRequests {
-			t.Errorf("if the standby gets %s, the lock's requests are %s", reply, c.ofLock)
-		}
-	}
-}
-
-func TestLockInConfigMapIsNoWork(t *testing.T) {
-	c, _ := newClassifier("", history.Work{LockRequests: `leader(\s|$)`}, new(redact.Redactor))
-	for text, want := range map[string]bool{"update configmaps leader": false, "update configmaps other": true, "update pods leader": true} {
-		if got := c.attempts(wire.Request{Op: text[:strings.LastIndex(text, " ")], Text: text}); got != want {
-			t.Errorf("%s: got %t", text, got)
-		}
-	}
-}
-
-// A password may be a word of the work, such as the name of a function. The profile has it masked.
-func TestAmbiguousWorkWithASecretIsWork(t *testing.T) {
-	w := converse("report", "0 fcall marlin-report 0 -> :0")
-	w.secrets.Add("marlin")
-	q := w.log.Get(w.log.Last())
-	if q.Outcome() != wire.Ambiguous || !w.isWork(q) {
-		t.Fatalf("%+v is no ambiguous work", q)
-	}
-	later, _ := newClassifier("report", history.Work{Every: 1, AmbiguousWork: w.secrets.String(w.learned())}, w.secrets)
-	if !later.isWork(q) {
-		t.Error("it is no work in a later run")
-	}
-}
-
-// A pattern for lines of output, such as "begin 7", must not find a task in each transaction.
-func TestStartOfTransactionIsNoWork(t *testing.T) {
-	for line, want := range map[string]bool{
-		"0 BEGIN -> BEGIN": false,
-		"0 Begin isolation level serializable -> BEGIN":           false,
-		"0 BEGIN READ ONLY; -> BEGIN":                             false,
-		"0 START TRANSACTION -> START TRANSACTION":                false,
-		"0 BEGIN WORK; INSERT INTO runs VALUES (7) -> INSERT 0 1": true,
-		"0 start job-7 -> +OK":                                    true,
-	} {
-		w := converse(`(?i)^(?:begin|start) (\S+)`, line)
-		if got := w.isWork(w.log.Get(w.log.Last())); got != want {
-			t.Errorf("%s: got %v", line, got)
+			t.Errorf("if the standby gets %s, the lock's requests are %s", reply, pattern)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package replica
+package leader
 
 import (
 	"testing"

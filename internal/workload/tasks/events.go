@@ -1,4 +1,4 @@
-package replica
+package tasks
 
 // This file turns the lines and requests that match --task or --done into events of the history,
 // which say that a replica has begun a task or is done with it.
@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // A taskTracker follows the tasks of one probe.
@@ -22,32 +23,9 @@ type taskTracker struct {
 	// done is the pattern of --done, which does the same where a task ends. It is nil if the user
 	// gave none.
 	done *regexp.Regexp
-	// log has the events so far, grouped by task, for the script to wait on. journal.mu guards it.
+	// log has the events so far, grouped by task, for the script to wait on. The group's lock guards
+	// it.
 	log history.TaskLog
-}
-
-// trackTasks prepares a new group for an application with tasks. It returns an error if the
-// application, the probe or a pattern in the profile is invalid.
-func (g *group) trackTasks() (err error) {
-	a := g.app
-	m := g.probe.Profile.Work
-	if err := cmp.Or(a.Validate(), validate(g.probe, Idle, Claim, Work, Ack, Server)); err != nil {
-		return err
-	}
-	// The classifier treats a request as work if the request either begins or ends a task.
-	either := a.Task
-	g.tasks = &taskTracker{begins: regexp.MustCompile(a.Task)}
-	if a.Done != "" {
-		g.tasks.done = regexp.MustCompile(a.Done)
-		either = fmt.Sprintf("(?:%s)|(?:%s)", a.Task, a.Done)
-	}
-	if m.Tasks.Submits != "" {
-		if g.load.submits, err = regexp.Compile(m.Tasks.Submits); err != nil {
-			return err
-		}
-	}
-	g.requests, err = newClassifier(either, m, g.secrets)
-	return err
 }
 
 // taskID returns the ID that pattern captures in the first of the texts that it matches. It returns
@@ -55,7 +33,7 @@ func (g *group) trackTasks() (err error) {
 //
 // An ID that cannot be shown in a report, because it is binary, very long or contains a secret, is
 // replaced by a short hash. Unlike masking or truncation, hashing keeps different IDs different.
-func (j *journal) taskID(pattern *regexp.Regexp, texts ...string) string {
+func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 	const maxID = 200 // bytes
 	if pattern == nil {
 		return ""
@@ -67,7 +45,7 @@ func (j *journal) taskID(pattern *regexp.Regexp, texts ...string) string {
 		}
 		id := m[1]
 		binary := strings.ContainsFunc(id, func(c rune) bool { return !unicode.IsPrint(c) || c == unicode.ReplacementChar })
-		if binary || len(id) > maxID || j.secrets.String(id) != id {
+		if binary || len(id) > maxID || g.Secrets().String(id) != id {
 			return fmt.Sprintf("#%.6x", sha256.Sum256([]byte(id)))
 		}
 		return id
@@ -81,42 +59,60 @@ func (j *journal) taskID(pattern *regexp.Regexp, texts ...string) string {
 //
 // A text may match both patterns with the same ID. If r is running that task, the text only ends the
 // task. Otherwise the text both begins and ends it.
-func (r *replica) noteTask(at int64, texts ...string) string {
-	begun := r.taskID(r.tasks.begins, texts...)
-	done := r.taskID(r.tasks.done, texts...)
-	r.mu.Lock()
-	onlyEnds := begun == done && r.tasks.log.Running(r.index, done)
-	r.mu.Unlock()
+func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
+	begun := g.taskID(g.tasks.begins, texts...)
+	done := g.taskID(g.tasks.done, texts...)
+	g.Lock()
+	onlyEnds := begun == done && g.tasks.log.Running(r.Index(), done)
+	g.Unlock()
 	if begun != "" && !onlyEnds {
-		r.note(history.Event{At: at, Op: history.OpTask, Phase: history.Invoke, Task: begun})
+		r.Note(history.Event{At: at, Op: history.OpTask, Phase: history.Invoke, Task: begun})
 	}
 	if done != "" {
-		r.note(history.Event{At: at, Op: history.OpTask, Phase: history.OK, Task: done})
+		r.Note(history.Event{At: at, Op: history.OpTask, Phase: history.OK, Task: done})
 	}
 	return cmp.Or(begun, done)
+}
+
+// noteLine records the task that a line of r's output begins or ends. It leaves any other line to be
+// recorded as ordinary output; see replica.Hooks.Line.
+func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record bool) {
+	return history.OpOutput, g.noteTask(r, 0, line) == ""
+}
+
+// noteRequest records the task that q begins or ends, if any. It returns false, and so is called
+// again, while the transaction of q has not committed, because the task log cannot take an event back.
+func (g *group) noteRequest(q wire.Request) bool {
+	if q.Outcome() == wire.Applied && q.TookEffect() == 0 {
+		return false
+	}
+	if g.requests.IsWork(q) {
+		g.noteTaskRequest(q)
+	}
+	return true
 }
 
 // noteTaskRequest records the task that the request q begins or ends. q must have taken effect. If
 // the log has shortened the task's ID, which it marks with "..", noteTaskRequest stops the script
 // with a set-up error.
 func (g *group) noteTaskRequest(q wire.Request) {
-	r := g.replicas[q.Client]
+	r := g.Replicas()[q.Client]
 	at := q.Sent
-	if g.requests.matchesReply(q) {
+	if g.requests.MatchesReply(q) {
 		// The task came with the reply. A blocking request such as BLPOP may have been sent long
 		// before the task existed, so date the event from now.
-		at = g.d.Now()
+		at = g.Now()
 	}
-	if id := r.noteTask(int64(at), q.Text, q.Text+arrow+q.Reply); strings.Contains(id, "..") {
-		g.stop(g.failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
+	if id := g.noteTask(r, int64(at), q.Text, q.Text+replica.Arrow+q.Reply); strings.Contains(id, "..") {
+		g.Stop(g.Failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
 			"use IDs of fewer than 20 characters, or match lines of output", id))
 	}
 }
 
-// tasksShow calls condition with the log of the tasks so far, and returns its result. It holds j.mu
-// during the call, so condition may read a replica's state but must not call replica.status.
-func (j *journal) tasksShow(condition func(*history.TaskLog) bool) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return condition(&j.tasks.log)
+// tasksShow calls condition with the log of the tasks so far, and returns its result. It holds the
+// group's lock during the call, so condition may call a replica's StatusLocked, but not its Status.
+func (g *group) tasksShow(condition func(*history.TaskLog) bool) bool {
+	g.Lock()
+	defer g.Unlock()
+	return condition(&g.tasks.log)
 }

@@ -1,4 +1,4 @@
-package replica
+package tasks
 
 // This file has the first run of an application with tasks. The run has no fault. It serves to
 // measure the profile, from which all later probes take their timing, and to find mistakes in the
@@ -13,36 +13,37 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // sampleTasks is how many tasks are enough to show what a program usually does.
 const sampleTasks = 10
 
-// firstTaskRun is the script of the first run of an application with tasks. It starts the replicas,
+// firstRun is the script of the first run of an application with tasks. It starts the replicas,
 // watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
 // in the set-up, it stops the script with a set-up error.
-func (g *group) firstTaskRun() {
+func (g *group) firstRun() {
 	// Let one replica run alone at first. It has no rival, so the classifier can learn from its
 	// replies which of them are ordinary results.
-	first := g.replicas[0]
-	g.startFirst(firstUnits)
+	first := g.Replicas()[0]
+	g.startFirst(replica.FirstUnits)
 	g.learnSubmissions()
 	// Stop that learning before the others start, because from then on a reply such as 0 may mean
 	// that the first replica has lost the race for a task.
-	g.requests.learns = false
+	g.requests.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
-	g.wait(max(3*time.Second, limits.TaskMargin(g.params())))
+	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
 	g.awaitTasks(sampleTasks)
 	ended := func(l *history.TaskLog) bool {
 		return slices.ContainsFunc(l.Tasks, func(t *history.Task) bool { return t.Done })
 	}
-	if g.app.Done != "" && !g.poll(firstStartLimit, ended) {
-		g.stop(g.failure(first, "no task was done within a minute; check --done"))
+	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
+		g.Stop(g.Failure(first, "no task was done within a minute; check --done"))
 	}
 	// Try again to learn how the load prints IDs, in case the first few tasks were not enough.
 	g.learnSubmissions()
 	if why := g.explainTasks(); why != "" {
-		g.stop(g.failure(first, "%s", why))
+		g.Stop(g.Failure(first, "%s", why))
 	}
 	g.probe.Profile.Work = g.measureTasks()
 	g.drain()
@@ -50,10 +51,10 @@ func (g *group) firstTaskRun() {
 
 // measureTasks returns the profile that the tasks and requests so far give.
 func (g *group) measureTasks() (m history.Work) {
-	requests := g.d.Log(0)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	m.AmbiguousWork = g.secrets.String(g.requests.learned())
+	requests := g.Driver().Log(0)
+	g.Lock()
+	defer g.Unlock()
+	m.AmbiguousWork = g.Secrets().String(g.requests.Learned())
 	m.Tasks = history.TaskProfile{Ends: g.app.Done != "", Loaded: g.app.Load != ""}
 	if g.load.submits != nil {
 		m.Tasks.Submits = g.load.submits.String()
@@ -81,16 +82,17 @@ func (g *group) measureTasks() (m history.Work) {
 	// job does. If other processes of a job have failed, they are assumed to have found the lock
 	// held.
 	m.Job = process.To != history.Forever && !process.Failed
-	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.replicas, func(r *replica) bool { return r.state.failures > 0 })
-	g.measureRequests(&m.Tasks, requests, runs)
+	failed := func(r *replica.Replica) bool { return r.StatusLocked().Failures > 0 }
+	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
+	measureRequests(&m.Tasks, requests, runs, g.Secrets())
 	return m
 }
 
 // explainTasks looks in the tasks so far for signs of a mistake in --task, --done or --load. It
 // returns a message for the user, or "" if it finds no mistake.
 func (g *group) explainTasks() string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	g.Lock()
+	defer g.Unlock()
 	var begun []*history.Task    // the tasks that have begun
 	var repeated []*history.Task // the tasks that the same replica has begun more than once
 	for _, t := range g.tasks.log.Tasks {

@@ -1,4 +1,4 @@
-package replica
+package tasks
 
 // This file finds the requests with which a replica claims and acknowledges a task, so that a fault
 // can be aimed at them. It knows nothing about any particular queue. The first run gives each request
@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // A requestKinds gives each request a kind: a name that is the same for all requests that do the same
@@ -73,7 +74,7 @@ var scriptText = regexp.MustCompile(`^ \(.*\)`)
 
 // foundNothing is appended to the kind of a request that was refused or got an empty reply, if
 // requestKinds.withReply is set.
-const foundNothing = arrow + "nothing"
+const foundNothing = replica.Arrow + "nothing"
 
 // emptyReply matches the replies with which stores usually say that there is no task: nil, 0, an
 // empty list, no rows, a count of 0 rows as in "UPDATE 0", or a single row with NULL or false.
@@ -92,10 +93,10 @@ func outline(text string) string {
 	return strings.Join(words, " ")
 }
 
-// TaskRequests returns the kinds of the requests that make up the step Claim or Ack in the profile m,
+// Requests returns the kinds of the requests that make up the step Claim or Ack in the profile m,
 // in the order in which a replica sends them. For any other step, the result is empty. A probe whose
 // Point.Index is n aims its fault at the nth kind, counted from 1.
-func TaskRequests(m history.TaskProfile, step string) []string {
+func Requests(m history.TaskProfile, step string) []string {
 	return strings.FieldsFunc(map[string]string{Claim: m.Claim, Ack: m.Ack}[step], func(c rune) bool { return c == '\n' })
 }
 
@@ -104,7 +105,7 @@ func TaskRequests(m history.TaskProfile, step string) []string {
 // it returns fault.AllRequests, which here means no particular class.
 func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}
-	all := TaskRequests(p.Profile.Work.Tasks, p.Point.Step)
+	all := Requests(p.Profile.Work.Tasks, p.Point.Step)
 	return func(q wire.Request) fault.Class {
 		if slices.Index(all, kinds.of(q)) == p.Point.Index-1 {
 			return fault.ChosenRequests
@@ -115,7 +116,7 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 
 // measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
 // just after the given runs of tasks. m.Ends must be set already.
-func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun) {
+func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun, secrets *redact.Redactor) {
 	// reach is how close to a run a request must be to count as a part of the claim or
 	// acknowledgment.
 	const reach = 5 * limits.WorkSlack
@@ -123,7 +124,7 @@ func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request,
 	// seem to come after the request that acknowledges the task.
 	const readDelay = limits.WorkSlack
 	beforeRun := func(q wire.Request, r *history.TaskRun) time.Duration { return r.From - q.Answered }
-	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: g.secrets, withReply: true}, beforeRun)
+	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: secrets, withReply: true}, beforeRun)
 	slices.Reverse(claim) // the closest request before a run is the last to be sent
 	afterRun := func(q wire.Request, r *history.TaskRun) time.Duration {
 		if !m.Ends {
@@ -133,7 +134,7 @@ func (g *group) measureRequests(m *history.TaskProfile, requests []wire.Request,
 		}
 		return q.Sent - max(r.From, r.To-readDelay)
 	}
-	ack := closeRequests(requests, runs, readDelay+reach, &requestKinds{secrets: g.secrets}, afterRun)
+	ack := closeRequests(requests, runs, readDelay+reach, &requestKinds{secrets: secrets}, afterRun)
 	m.Claim = strings.Join(claim, "\n")
 	m.Ack = strings.Join(ack, "\n")
 }

@@ -1,8 +1,8 @@
-package replica
+package tasks
 
 // This file has the scripts of an application with tasks: when the replicas start, and when the fault
 // begins and ends. A script only provokes the program and waits long enough for any harm to show. The
-// checker judges the history afterwards. task_probes.go defines the steps, such as Claim.
+// checker judges the history afterwards. probes.go defines the steps, such as Claim.
 
 import (
 	"errors"
@@ -13,29 +13,30 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// playTasks plays the script of any probe of an application with tasks, including the first run.
-func (g *group) playTasks() {
-	if g.measures() {
-		g.firstTaskRun()
+// play plays the script of any probe of an application with tasks, including the first run.
+func (g *group) play() {
+	if g.Measures() {
+		g.firstRun()
 	} else {
-		g.taskSteps()
+		g.steps()
 	}
 	// If tasks have stopped beginning, the checker blames the replicas only if a task was waiting for
 	// them. Otherwise the load has run dry, and the probe must not count as a pass.
-	if errors.Is(g.stopped, errStuck) {
-		g.skip("no task began any more; --load must keep submitting them, or exit after an error")
+	if errors.Is(g.Stopped(), replica.ErrStuck) {
+		g.Skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
 }
 
-// taskSteps plays the script of a probe other than the first run. It starts the replicas, lets them
+// steps plays the script of a probe other than the first run. It starts the replicas, lets them
 // take some tasks, and injects the fault. It then tests that all tasks finish, and that every replica
 // still takes tasks.
-func (g *group) taskSteps() {
-	if g.probe.Script == Together {
-		g.startHeld(func() bool { return true }, g.replicas...)
+func (g *group) steps() {
+	if g.probe.Script == replica.Together {
+		g.StartHeld(func() bool { return true }, g.Replicas()...)
 	} else {
 		g.startFirst(1)
 		g.startOthers(g.probe.Profile.Work.Every.D())
@@ -46,22 +47,14 @@ func (g *group) taskSteps() {
 		return
 	}
 	// Let some tasks finish well before the fault, so that the fault is no excuse for repeating them.
-	g.wait(limits.TaskMargin(g.params()))
-	g.waitBySeed(g.period())
+	g.Wait(limits.TaskMargin(g.Params()))
+	g.WaitBySeed(g.period())
 	g.disturbTask()
 	// Leave time for the victim's claims to expire, and for another replica to begin those tasks
 	// again.
-	g.wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
+	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
 	g.tryEachAlone()
-}
-
-// params returns the checker's parameters for the probe. They are computed anew on each call, because
-// the first run changes the profile as it goes.
-func (g *group) params() *history.Params {
-	s := g.scenario
-	s.Probe = &g.probe
-	return new(Params(s))
 }
 
 // period returns how long a task may stay claimed by a replica that has died. It is the lease, or the
@@ -74,22 +67,22 @@ func (g *group) startFirst(n int) {
 	// After this many exits with an error, the program is taken to be unable to start. A single
 	// failure may be bad luck.
 	const exits = 3
-	r := g.replicas[0]
-	r.start()
+	r := g.Replicas()[0]
+	r.Start()
 	for i := range n {
-		works := func() bool { return r.status().units > i }
-		g.until(limits.TaskTimeout(g.params()), func() bool { return works() || r.status().failures >= exits })
+		works := func() bool { return r.Status().Units > i }
+		g.Until(limits.TaskTimeout(g.Params()), func() bool { return works() || r.Status().Failures >= exits })
 		switch {
-		case works() && r.unconnected():
-			g.stop(g.failure(r, bypassed))
+		case works() && r.Unconnected():
+			g.Stop(g.Failure(r, replica.BypassedMessage))
 		case works():
-		case r.status().failures >= exits:
-			g.stop(g.failure(r, "the program keeps failing before it has begun %d tasks"+reduced, n))
-		case g.measures():
-			g.stop(g.failure(r, "the program has begun %d tasks, and then none for a minute; "+
-				"check --task, or submit tasks with --load"+reduced, i))
+		case r.Status().Failures >= exits:
+			g.Stop(g.Failure(r, "the program keeps failing before it has begun %d tasks"+replica.EnvironmentNote, n))
+		case g.Measures():
+			g.Stop(g.Failure(r, "the program has begun %d tasks, and then none for a minute; "+
+				"check --task, or submit tasks with --load"+replica.EnvironmentNote, i))
 		default:
-			g.stop(errSlowStart)
+			g.Stop(replica.ErrSlowStart)
 		}
 	}
 }
@@ -101,57 +94,57 @@ func (g *group) startFirst(n int) {
 // together also wake up together. They would then all try the lock while the winner still holds it,
 // and a lock that is released too soon would seem to work.
 func (g *group) startOthers(every time.Duration) {
-	for _, r := range g.replicas[1:] {
-		g.wait(every / script.Roles)
-		r.start()
+	for _, r := range g.Replicas()[1:] {
+		g.Wait(every / script.Roles)
+		r.Start()
 	}
-	g.awaitAsking(limits.TaskTimeout(g.params()), g.replicas[1:])
-	// Without a server, awaitAsking returns at once, because a replica counts as having asked when it
+	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
+	// Without a server, AwaitAsking returns at once, because a replica counts as having asked when it
 	// starts. So also wait until each replica has made a call on a shared file, begun a task or
 	// exited.
-	starting := func(r *replica) bool {
-		s := r.status()
-		return s.asked <= s.started && s.units+s.exits == 0
+	starting := func(r *replica.Replica) bool {
+		s := r.Status()
+		return s.Asked <= s.Started && s.Units+s.Exits == 0
 	}
-	g.until(limits.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool {
-		return !slices.ContainsFunc(g.replicas[1:], starting)
+	g.Until(limits.StartupTime+g.probe.Profile.Work.Startup.D(), func() bool {
+		return !slices.ContainsFunc(g.Replicas()[1:], starting)
 	})
 }
 
 // nextTaker waits until any of the given replicas begins a task, and returns that replica. If no task
 // begins in the time that the checker allows, nextTaker stops the script and returns the first of the
 // replicas.
-func (g *group) nextTaker(replicas ...*replica) *replica {
-	since := g.d.Now()
-	if !g.until(timing.Beyond(limits.TaskTimeout(g.params())), g.progressed(replicas...)) {
-		g.stop(errStuck)
+func (g *group) nextTaker(replicas ...*replica.Replica) *replica.Replica {
+	since := g.Now()
+	if !g.Until(timing.Beyond(limits.TaskTimeout(g.Params())), g.Progressed(replicas...)) {
+		g.Stop(replica.ErrStuck)
 	}
-	return replicas[max(0, slices.IndexFunc(replicas, func(r *replica) bool { return r.status().progress > since }))]
+	return replicas[max(0, slices.IndexFunc(replicas, func(r *replica.Replica) bool { return r.Status().Progress > since }))]
 }
 
 // awaitTasks waits until n more tasks have begun.
 func (g *group) awaitTasks(n int) {
 	for range n {
-		g.nextTaker(g.replicas...)
+		g.nextTaker(g.Replicas()...)
 	}
 }
 
 // awaitIdle waits until r has had no task for a moment, which gives r the time to acknowledge its
 // last task. The wait is limited, because a replica may always be busy.
-func (g *group) awaitIdle(r *replica) {
+func (g *group) awaitIdle(r *replica.Replica) {
 	m := g.probe.Profile.Work
-	g.poll(limits.TaskMargin(g.params())+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
-		recently := g.d.Now() - 2*limits.WorkSlack
-		return r.state.progress < recently && (!m.Tasks.Ends || l.Interrupted(r.index, recently) == nil)
+	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
+		recently := g.Now() - 2*limits.WorkSlack
+		return r.StatusLocked().Progress < recently && (!m.Tasks.Ends || l.Interrupted(r.Index(), recently) == nil)
 	})
 }
 
 // poll waits until done returns true for the log of tasks, for at most limit, and reports whether
 // done did. Time in which the host stalls does not count towards the limit. done is called every
-// pollInterval, with g.mu held.
+// pollInterval, with the group locked.
 func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool {
-	for left := g.d.Timer(limit); !g.tasksShow(done); g.wait(pollInterval) {
-		if left() <= 0 || g.stopped != nil || g.d.Err() != nil {
+	for left := g.Driver().Timer(limit); !g.tasksShow(done); g.Wait(pollInterval) {
+		if left() <= 0 || g.Stopped() != nil || g.Driver().Err() != nil {
 			return false
 		}
 	}
@@ -168,7 +161,7 @@ func (g *group) disturbTask() {
 	if g.probe.Reaction == script.Brief {
 		for range races {
 			_, end := g.strike()
-			g.d.Sleep(timing.RaceDelay(g.lease))
+			g.Driver().Sleep(timing.RaceDelay(g.lease))
 			end()
 		}
 		return
@@ -176,52 +169,52 @@ func (g *group) disturbTask() {
 	victim, end := g.strike()
 	f := g.probe.Fault
 	m := g.probe.Profile
-	struck := g.d.Now()
+	struck := g.Now()
 	// By default, a fault lasts until the victim's claims have expired and others could take its
 	// tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
-	case !g.fired.Load(), f.Instant():
+	case !g.Fired(), f.Instant():
 		// The fault has not fired, or is over already.
-	case g.probe.Reaction == Terminated:
+	case g.probe.Reaction == replica.Terminated:
 		// The victim is waiting for a delayed reply. Send SIGTERM, and give the victim's signal
 		// handler time to run before the reply is delivered.
-		victim.wanted.Store(false)
-		g.inject(fault.Fault{Effect: fault.Terminate, Target: victim.index}, nil)()
-		g.wait(2 * limits.WorkSlack)
+		victim.KeepDown()
+		g.Inject(fault.Fault{Effect: fault.Terminate, Target: victim.Index()}, nil)()
+		g.Wait(2 * limits.WorkSlack)
 		fallthrough
 	case f.Impact() == fault.Kills:
 		end()
-		g.wait(limits.TaskMargin(g.params()))
+		g.Wait(limits.TaskMargin(g.Params()))
 		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
-		g.until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.runs() })
-		g.kill(victim)
+		g.Until(limits.StartupTime+m.Work.Tasks.Length.D(), func() bool { return !victim.Runs() })
+		g.Kill(victim)
 	case g.probe.Reaction == resets:
-		g.inject(fault.Fault{Effect: fault.Disconnect, Target: victim.index}, nil)()
-		g.wait(lasts)
+		g.Inject(fault.Fault{Effect: fault.Disconnect, Target: victim.Index()}, nil)()
+		g.Wait(lasts)
 	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
 		delayed := false
 		for range races {
 			delayed = g.delayNextAck() || delayed
 		}
-		g.fired.Store(delayed) // the probe is reached only if an acknowledgment was delayed
+		g.SetFired(delayed) // the probe is reached only if an acknowledgment was delayed
 	case g.probe.Reaction == script.Long:
 		// Keep the fault up for longer than most clients go on retrying.
-		g.wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
-	case breaksConnections(f):
+		g.Wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
+	case replica.BreaksConnections(f):
 		// This is the brief variant of the fault.
-		g.wait(timing.BriefFault(limits.TaskMargin(g.params())))
+		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
-		g.wait(lasts)
+		g.Wait(lasts)
 	}
 	end()
-	if !StaysDown(g.probe) {
-		g.restart(victim)
+	if !StaysDown(*g.probe) {
+		g.Restart(victim)
 	}
 	// If neither the profile nor --ttl says how long an interrupted task waits for another replica,
 	// this run measures that time for the later probes. Wait until the task ends or begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
-		g.poll(limits.TaskTimeout(g.params()), func(l *history.TaskLog) bool {
-			t := l.Interrupted(victim.index, struck)
+		g.poll(limits.TaskTimeout(g.Params()), func(l *history.TaskLog) bool {
+			t := l.Interrupted(victim.Index(), struck)
 			return t == nil || t.Done || len(t.Runs) > 1
 		})
 	}
@@ -236,16 +229,16 @@ func (g *group) disturbTask() {
 func (g *group) delayNextAck() bool {
 	f := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault
 	m := g.probe.Profile.Work
-	g.fired.Store(false)
-	for _, r := range g.replicas {
-		f.Target = r.index
-		end := g.arm(f)
+	g.SetFired(false)
+	for _, r := range g.Replicas() {
+		f.Target = r.Index()
+		end := g.Arm(f)
 		defer end()
 	}
-	if g.until(timing.Beyond(m.Every.D()+m.Tasks.Length.D()), g.fired.Load) {
-		g.d.Sleep(timing.RaceDelay(g.lease))
+	if g.Until(timing.Beyond(m.Every.D()+m.Tasks.Length.D()), g.Fired) {
+		g.Driver().Sleep(timing.RaceDelay(g.lease))
 	}
-	return g.fired.Load()
+	return g.Fired()
 }
 
 // strike chooses a victim, injects the probe's fault at the moment that the step calls for, and waits
@@ -253,40 +246,40 @@ func (g *group) delayNextAck() bool {
 //
 // The victim is the replica that begins the next task, because replicas may share the tasks so
 // unevenly that a fixed victim would get none. If the fault waits for a request that the victim does
-// not send, strike tries again with a new victim. After sampleTasks tries it gives up, and g.fired
+// not send, strike tries again with a new victim. After sampleTasks tries it gives up, and g.Fired
 // stays false.
-func (g *group) strike() (victim *replica, end func()) {
+func (g *group) strike() (victim *replica.Replica, end func()) {
 	// Each try waits for about as long as the replicas need to begin this many tasks.
 	const turns = 3
 	f := g.probe.Fault
 	m := g.probe.Profile.Work
 	for range sampleTasks {
-		victim = g.nextTaker(g.replicas...)
+		victim = g.nextTaker(g.Replicas()...)
 		switch {
 		case f.Impact() == fault.Skews:
 			// Only the first replica has a clock that can be set. Wait until that replica begins a
 			// task, because a job has no process whose clock could be set between its runs.
-			victim = g.replicas[script.Victim]
-			g.until(sampleTasks*m.Every.D(), g.progressed(victim))
+			victim = g.Replicas()[script.Victim]
+			g.Until(sampleTasks*m.Every.D(), g.Progressed(victim))
 		case g.probe.Point.Step == Idle:
 			resume := g.pauseLoad()
 			g.awaitIdle(victim)
 			resume()
 		}
 		if f.Target != fault.Store {
-			f.Target = victim.index
+			f.Target = victim.Index()
 		}
 		// Keep the victim from being restarted while the fault lasts. If the fault waits for a
-		// request, the victim must run until then, and replica.Crash prevents the restart.
+		// request, the victim must run until then, and its Crash method prevents the restart.
 		if f.Impact() == fault.Kills && !f.AtRequest() {
-			victim.wanted.Store(false)
+			victim.KeepDown()
 		}
-		g.fired.Store(false)
-		end = g.arm(f)
-		if !g.until(turns*m.Every.D()+m.Tasks.Length.D(), g.fired.Load) {
+		g.SetFired(false)
+		end = g.Arm(f)
+		if !g.Until(turns*m.Every.D()+m.Tasks.Length.D(), g.Fired) {
 			end()
 		}
-		if g.fired.Load() {
+		if g.Fired() {
 			break
 		}
 	}
@@ -299,24 +292,24 @@ func (g *group) strike() (victim *replica, end func()) {
 func (g *group) drain() {
 	// If the replicas are still working off a backlog after this many timeouts, drain gives up.
 	const rounds = 10
-	if g.stopped != nil {
+	if g.Stopped() != nil {
 		return
 	}
 	defer g.pauseLoad()()
-	p := g.params()
-	began := g.d.Now()
+	p := g.Params()
+	began := g.Now()
 	m := p.Profile.Work.Tasks
 	timeout := timing.Beyond(limits.TaskTimeout(p))
-	g.d.Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
-	defer g.d.Note(history.Event{Op: history.OpDrain, Phase: history.OK})
+	g.Driver().Note(history.Event{At: int64(began), Op: history.OpDrain, Phase: history.Invoke})
+	defer g.Driver().Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince := began
-	left := g.d.Timer(timeout)
+	left := g.Driver().Timer(timeout)
 	drained := g.poll(rounds*timeout, func(l *history.TaskLog) bool {
 		// The timeout begins anew whenever a task of the load first begins, because until then the
 		// unfinished tasks may only have been waiting for their turn.
 		if end := l.BacklogEnd(m); end > idleSince {
 			idleSince = end
-			left = g.d.Timer(timeout)
+			left = g.Driver().Timer(timeout)
 		}
 		awaited := l.Unfinished(m, began)
 		// With at-most-once delivery, a task whose process has died will never finish.
@@ -326,7 +319,7 @@ func (g *group) drain() {
 		return len(awaited) == 0 || left() <= 0
 	})
 	if !drained {
-		g.skip("the replicas did not catch up with the load; let it submit fewer tasks, and print their IDs")
+		g.Skip("the replicas did not catch up with the load; let it submit fewer tasks, and print their IDs")
 	}
 }
 
@@ -335,36 +328,30 @@ func (g *group) drain() {
 // if some replicas have taken no task after a while, tryEachAlone kills the replicas that have, and
 // waits again. It ends when all have taken a task, or when no task begins in time.
 func (g *group) tryEachAlone() {
-	since := g.d.Now()
+	since := g.Now()
 	// left has the replicas that are still running.
-	left := slices.DeleteFunc(slices.Clone(g.replicas), func(r *replica) bool { return !r.wanted.Load() })
-	took := func(r *replica) bool { return r.status().progress > since }
-	for g.stopped == nil && g.d.Err() == nil {
+	left := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
+	took := func(r *replica.Replica) bool { return r.Status().Progress > since }
+	for g.Stopped() == nil && g.Driver().Err() == nil {
 		// Allow two tasks for each replica, and return as soon as every replica has taken one.
 		for range 2 * len(left) {
 			g.nextTaker(left...)
-			if !slices.ContainsFunc(left, func(r *replica) bool { return !took(r) }) {
+			if !slices.ContainsFunc(left, func(r *replica.Replica) bool { return !took(r) }) {
 				return
 			}
 		}
 		// Kill the replicas that have taken a task. Do so between tasks, so that no task is
 		// interrupted.
-		left = slices.DeleteFunc(left, func(r *replica) bool {
+		left = slices.DeleteFunc(left, func(r *replica.Replica) bool {
 			if !took(r) {
 				return false
 			}
 			g.awaitIdle(r)
-			g.kill(r)
+			g.Kill(r)
 			return true
 		})
 		if len(left) == 0 {
 			return
 		}
 	}
-}
-
-// skip records in the history that the probe could not test what it was meant to, and why. The probe
-// then does not count as a pass.
-func (g *group) skip(why string) {
-	g.d.Note(history.Event{Op: history.OpSkip, Phase: history.Info, Detail: why})
 }

@@ -1,7 +1,7 @@
-package replica
+package tasks
 
 // This file lists the probes of an application with tasks. A probe here is only a description: a
-// fault, the step at which the fault begins, and a reaction. task_steps.go plays the probes.
+// fault, the step at which the fault begins, and a reaction. steps.go plays the probes.
 
 import (
 	"time"
@@ -11,12 +11,13 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // The steps at which a fault can hit a replica of an application with tasks. They are the values of
 // script.Point.Step, and the first part of a probe's name, as in "claim/1/crash". A fault of the
-// server has the step Server.
+// server has the step replica.Server.
 const (
 	// Idle means that the fault begins while the victim has no task.
 	Idle = "idle"
@@ -47,9 +48,9 @@ var taskEffects = map[string][]fault.Effect{
 	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
 }
 
-// TaskProbes returns all probes with a fault for an application with tasks. p is the result of Params
+// Probes returns all probes with a fault for an application with tasks. p is the result of Params
 // for a scenario that has the application's profile.
-func TaskProbes(p history.Params) (probes []script.Probe) {
+func Probes(p history.Params) (probes []script.Probe) {
 	lease := limits.NewTiming(*p.Profile, p.TTL).Period.Round(time.Millisecond)
 	// Add the faults that hit a replica during a task, and between tasks.
 	for _, step := range []string{Work, Idle} {
@@ -60,14 +61,14 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
 		info := fault.Describe(effect)
-		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: amount(info, lease)}
+		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: replica.Amount(info, lease)}
 		if info.OnStore() && live.Lacks(nil).Check(f) == nil {
-			probes = append(probes, probesAtTime(f, script.Point{Step: Server}, lease)...)
+			probes = append(probes, probesAtTime(f, script.Point{Step: replica.Server}, lease)...)
 		}
 	}
 	// Add the faults at each request of a claim and of an acknowledgment.
 	for _, step := range []string{Claim, Ack} {
-		for i := range TaskRequests(p.Profile.Work.Tasks, step) {
+		for i := range Requests(p.Profile.Work.Tasks, step) {
 			for _, effect := range taskEffects[step] {
 				probes = append(probes, probeAtRequest(effect, script.Point{Step: step, Index: i + 1}))
 			}
@@ -91,13 +92,13 @@ func TaskProbes(p history.Params) (probes []script.Probe) {
 // reaction resets.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	f.Every = fault.Describe(f.Effect).OnMessage()
-	p := script.Probe{Script: InTurn, Point: at, Fault: f}
+	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
 	other := p
 	switch {
 	case f.Effect == fault.ClockOffset:
 		p.Fault.Amount = int64(timing.TaskClockShift(lease))
 		other.Fault.Amount = -p.Fault.Amount
-	case breaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
+	case replica.BreaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
 		other.Reaction = script.Long
 	case f.Effect == fault.Partition && at.Step == Idle:
 		other.Reaction = resets
@@ -118,7 +119,7 @@ func StaysDown(p script.Probe) bool {
 // the probe.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	p := script.Probe{
-		Script: InTurn,
+		Script: replica.InTurn,
 		Point:  at,
 		Fault:  fault.Fault{Effect: effect, Trigger: fault.Trigger{Class: fault.ChosenRequests, Nth: 1}},
 	}
@@ -133,7 +134,7 @@ func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and
 		// the script sends the signal while the victim waits for that reply.
 		p.Fault.Effect = fault.DelayReply
-		p.Reaction = Terminated
+		p.Reaction = replica.Terminated
 	}
 	return p
 }

@@ -1,4 +1,4 @@
-package replica
+package leader
 
 // This file works out from the log of requests when the replicas of an application with a leader
 // took, renewed and released their lock. The checker needs those times to find work that was done
@@ -46,12 +46,12 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
 		// Trust the stated lease only if the lock's requests are known by a pattern. Otherwise the
 		// expiry may be that of any other key, such as an entry of a cache.
-		if c.ofLock.String() != "" {
+		if c.KnowsLock() {
 			request.TTL = q.Lease
 		}
 		// A request that is work counts too if it names the lock, because it may also renew the
 		// lease.
-		recorded := !q.Background && c.namesLock(q)
+		recorded := !q.Background && c.NamesLock(q)
 		if recorded {
 			events = append(events, request)
 		}
@@ -145,15 +145,15 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if f.updateHolds(q) {
 		return true
 	}
-	if q.Deletes == nil || f.attempts(q) {
+	if q.Deletes == nil || f.Attempts(q) {
 		return false
 	}
 	// q is a deletion, and not work. It is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
 		// If the lock's name is unknown, any request other than work passes for one of the lock's.
 		// Then only a request that the store refused shows that the standby was after the lock.
-		isLock := f.ofLock.String() != "" || ask.Outcome() == wire.Refused
-		return isLock && namesDeleted(ask.Text, q.Deletes) && f.isLockRequest(ask)
+		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
+		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
 	})
 }
 

@@ -1,4 +1,4 @@
-package replica
+package tasks
 
 import (
 	"fmt"
@@ -32,12 +32,12 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 		send(602, "DEL", fmt.Sprint("job:", i+1), "QUEUED")
 		send(603, "EXEC", "", "[1]")
 	}
-	g, m := &group{journal: journal{secrets: redact.FromProcess()}}, history.TaskProfile{Ends: true}
+	m := history.TaskProfile{Ends: true}
 	for _, late := range []time.Duration{0, limits.WorkSlack / 2} {
 		for _, r := range runs {
 			r.To += late
 		}
-		g.measureRequests(&m, requests, runs)
+		measureRequests(&m, requests, runs, redact.FromProcess())
 		if m.Claim != "ZRANGE: due\nEVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
 			t.Errorf("with ends recorded %v late, got the claim %q and the acknowledgment %q", late, m.Claim, m.Ack)
 		}

@@ -1,4 +1,4 @@
-package replica
+package leader
 
 // This file explains why a replica's process has exited with an error.
 //
@@ -19,27 +19,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/wire"
 )
-
-// A lastWords watches the output of a process, and keeps the line that most likely explains why the
-// process failed.
-type lastWords struct {
-	line      string // the last line so far
-	errorLine string // the last line that matches errorWord, or ""
-}
-
-// errorWord matches a line of output that looks like an error message.
-var errorWord = regexp.MustCompile(`(?i)error|exception|fail|fatal|panic`)
-
-// add takes note of the next line of output.
-func (l *lastWords) add(line string) {
-	l.line = strings.TrimSpace(line)
-	if errorWord.MatchString(line) {
-		l.errorLine = l.line
-	}
-}
-
-// String returns the last line that looks like an error message, or the very last line if none does.
-func (l *lastWords) String() string { return cmp.Or(l.errorLine, l.line) }
 
 // A lifetime is what one process of a replica did, from its start to its exit. Times are in
 // nanoseconds since the start of the probe.
@@ -127,16 +106,16 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
-			return c.attempts(q)
+			return c.Attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 			// The request succeeded, or its error merely follows from an earlier error. Look further
 			// back.
 		case slices.Contains(duplicateErrors, code[1]):
 			// A duplicate key means a held lock only for an INSERT that is not work. Replicas that
 			// race to create a table get the same error.
-			return q.Op != "INSERT" || c.attempts(q)
+			return q.Op != "INSERT" || c.Attempts(q)
 		default:
-			return !slices.Contains(heldErrors, code[1]) || c.attempts(q)
+			return !slices.Contains(heldErrors, code[1]) || c.Attempts(q)
 		}
 	}
 	return false

@@ -1,4 +1,4 @@
-package replica
+package leader
 
 import (
 	"errors"
@@ -9,12 +9,13 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 func TestProbesAreWholeProduct(t *testing.T) {
 	both, names := history.Traffic{Lock: true, Work: true}, map[string]bool{}
 	for _, p := range append(Probes(history.Work{Leader: both, Standby: both}, time.Second), StartProbes([]fault.Trigger{{Nth: 1}}, true)...) {
-		if err := errors.Join(validate(p, Starting, Leader, Standby, Server), p.Fault.Validate()); err != nil || names[p.Name()] {
+		if err := errors.Join(replica.Validate(p, Starting, Leader, Standby, replica.Server), p.Fault.Validate()); err != nil || names[p.Name()] {
 			t.Errorf("%s is invalid or repeated: %v", p.Name(), err)
 		}
 		names[p.Name()] = true

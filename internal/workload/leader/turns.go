@@ -1,4 +1,4 @@
-package replica
+package leader
 
 // This file recognizes an application that was given with --work, but has no leader. The replicas of
 // a scheduler or a queue take turns: each piece of work goes to whichever replica comes first. The

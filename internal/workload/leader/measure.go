@@ -1,4 +1,4 @@
-package replica
+package leader
 
 // This file has the first run of an application with a leader. The run has no fault. It serves to
 // measure the profile, from which all later probes take their timing, and to find mistakes in the
@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
@@ -33,42 +34,42 @@ func (g *group) firstRun() {
 	// longestWatch limits the wait for a renewal, because a lock that is tied to a connection is
 	// never renewed.
 	const longestWatch = 20 * time.Second
-	victim, contender := g.replicas[script.Victim], g.replicas[script.Contender]
+	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	g.lead(victim)
 	g.standBy(contender)
-	since := g.d.Now() + settleTime
-	exited := func() bool { return victim.status().exits > 0 }
-	g.wait(max(leastWatch, g.lease))
+	since := g.Now() + settleTime
+	exited := func() bool { return victim.Status().Exits > 0 }
+	g.Wait(max(leastWatch, g.lease))
 
 	// Wait until both replicas have sent one of the lock's requests after settling. A standby that
 	// waits for a lock which the store keeps need not ask again, because its first request may block.
-	queued := slices.ContainsFunc(g.d.Requests(contender.index, 0), isKeptWaiting)
-	g.until(longestWatch, func() bool {
-		waits := queued || contender.status().asked > since
-		steady := waits && victim.status().asked > since
-		return !g.d.HasServer() || exited() || steady
+	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
+	g.Until(longestWatch, func() bool {
+		waits := queued || contender.Status().Asked > since
+		steady := waits && victim.Status().Asked > since
+		return !g.Driver().HasServer() || exited() || steady
 	})
 	// Check that the work goes on. The load may have run out, or --work may match only lines that the
 	// program prints when it starts.
-	for range firstUnits {
-		working := g.progressed(victim, contender)
-		if !g.until(firstStartLimit, func() bool { return working() || exited() }) {
-			g.stop(g.failure(victim, "the program has stopped working without any fault; "+
-				"give it something to do with --load, or check --work"+reduced))
+	for range replica.FirstUnits {
+		working := g.Progressed(victim, contender)
+		if !g.Until(replica.FirstStartLimit, func() bool { return working() || exited() }) {
+			g.Stop(g.Failure(victim, "the program has stopped working without any fault; "+
+				"give it something to do with --load, or check --work"+replica.EnvironmentNote))
 		}
 	}
 	// If the standby has worked too, the replicas may be taking turns. Wait for the work to pass back
 	// to the first replica, so that takesTurns can recognize that.
-	if contender.status().units > 0 && !exited() {
-		g.until(longestWatch, g.progressed(victim))
+	if contender.Status().Units > 0 && !exited() {
+		g.Until(longestWatch, g.Progressed(victim))
 	}
 	if exited() {
 		// The program may be a job. Keep the first replica from restarting, and see what the second
 		// does with a free lock. Wait for two exits, because the current process of the second
 		// replica may have found the lock still held.
-		g.kill(victim)
-		before := contender.status().exits
-		g.until(firstStartLimit, func() bool { return contender.status().units > 0 || contender.status().exits > before+1 })
+		g.Kill(victim)
+		before := contender.Status().Exits
+		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || contender.Status().Exits > before+1 })
 	}
 }
 
@@ -100,9 +101,9 @@ func firstWork(h history.Events) (began, last int64, every history.Duration) {
 func (g *group) measure(r *executor.Result) error {
 	c := g.requests
 	m := &g.probe.Profile
-	victim, contender := g.replicas[script.Victim], g.replicas[script.Contender]
+	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	work := &m.Work
-	exit := first(r.History, history.OpExit, victim.index)
+	exit := first(r.History, history.OpExit, victim.Index())
 	work.Job = exit.Phase == history.OK
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
@@ -110,32 +111,32 @@ func (g *group) measure(r *executor.Result) error {
 	// The times of work are known only to within WorkSlack, so the checker could never see such short
 	// work overlap.
 	if time.Duration(last-began) <= 2*limits.WorkSlack {
-		return g.failure(victim, "the program works only for an instant, in which no overlap could show; "+
+		return g.Failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
 	}
 
 	// Measure how often the leader renews and works, and how long a replica needs to start.
 	events := c.leaseEvents(r.History, r.Requests)
-	asked := first(events, history.OpRequest, contender.index)
-	succeeds := first(r.History, history.OpWork, contender.index).At > 0 // the contender has worked too
-	m.RenewEvery = renewalInterval(events, victim.index, began, last)
+	asked := first(events, history.OpRequest, contender.Index())
+	succeeds := first(r.History, history.OpWork, contender.Index()).At > 0 // the contender has worked too
+	m.RenewEvery = renewalInterval(events, victim.Index(), began, last)
 	work.Every = every
-	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.index).At)
-	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.index).At))
-	work.AmbiguousWork = g.secrets.String(c.learned())
+	work.Startup = history.Duration(began - first(r.History, history.OpStart, victim.Index()).At)
+	work.Ready = max(work.Startup, history.Duration(asked.At-first(r.History, history.OpStart, contender.Index()).At))
+	work.AmbiguousWork = g.Secrets().String(c.Learned())
 	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
 
 	// Find the classes of requests that a replica keeps sending in each role. Only those classes get
 	// probes with faults at requests.
 	if work.Job {
-		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+2*limits.WorkSlack, exit.Time())
+		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+2*limits.WorkSlack, exit.Time())
 	} else {
-		work.Leader = c.traffic(r.Requests, victim.index, time.Duration(began)+settleTime, r.Params.End)
-		work.Standby = c.traffic(r.Requests, contender.index, asked.Time()+settleTime, r.Params.End)
+		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+settleTime, r.Params.End)
+		work.Standby = c.traffic(r.Requests, contender.Index(), asked.Time()+settleTime, r.Params.End)
 	}
 	switch {
-	case contender.status().asked == 0 && !succeeds:
-		return g.failure(contender, neverAsks)
+	case contender.Status().Asked == 0 && !succeeds:
+		return g.Failure(contender, replica.NeverAsksMessage)
 	case work.Job && !succeeds:
 		// The second replica found nothing left to do, as after a migration.
 		work.Once = history.Duration(last - began)
@@ -156,7 +157,7 @@ func (g *group) measureLock(r *executor.Result) {
 	_, last, _ := firstWork(r.History)
 	// There is no pattern yet, so this keeps every request that is neither work nor the upkeep of a
 	// connection.
-	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.isLockRequest(q) })
+	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
 	// polls are the standby's requests, among which the lock's should be the most frequent. That does
 	// not hold for a job: its standby exits and repeats all requests of its start, and later does the
 	// work itself. So for a job, keep only the requests for a lease during the leader's work.
@@ -164,10 +165,8 @@ func (g *group) measureLock(r *executor.Result) {
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
 	})
-	// Each probe has its own {lock} and {namespace}, so the pattern must match any of their values.
-	anyName := strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`)
-	m.Work.LockRequests = anyName.Replace(c.lockPattern(requests, polls))
-	c.ofLock = regexp.MustCompile(m.Work.LockRequests)
+	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
+	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Lease = g.app.TTL
 	m.Renewed = true
 	// Take the lease from the leader's last request of the lock that states one. If no pattern was
@@ -175,7 +174,7 @@ func (g *group) measureLock(r *executor.Result) {
 	// operation.
 	for _, q := range requests {
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
-		ofLock := c.namesLock(q) && (polled || m.Work.LockRequests != "")
+		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
 		if q.Client == script.Victim && q.Lease > 0 && ofLock {
 			m.Lease = history.Duration(q.Lease)
 			m.Deadline = true
@@ -224,7 +223,7 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 			}
 			candidate := led[word] && isName.MatchString(word)
 			// A word must be sent several times, unless its request asks for a lease.
-			often := q.Lease > 0 || counts[word] >= firstUnits
+			often := q.Lease > 0 || counts[word] >= replica.FirstUnits
 			if candidate && often && counts[word] > counts[name] {
 				name = word
 			}
@@ -253,13 +252,13 @@ var (
 // that each takes the lock for its own, or --work also matches something that a standby does.
 // Otherwise it returns nil.
 func (g *group) explainTwoWorkers(r *executor.Result) error {
-	contender := g.replicas[script.Contender]
+	contender := g.Replicas()[script.Contender]
 	host, _ := os.Hostname() // after an error, host is "" and is not searched for
 	// Find the identity of each replica: the holder that it writes to a Lease, or else the host's
 	// name if that occurs in its requests.
 	identities := [2]string{}
 	for _, q := range r.Requests {
-		if q.Background || g.requests.attempts(q) {
+		if q.Background || g.requests.Attempts(q) {
 			continue
 		}
 		if q.TookEffect() > 0 && q.Lease > 0 {
@@ -271,7 +270,7 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 		}
 	}
 	if identities[0] != "" && identities[0] == identities[1] {
-		return g.failure(contender, "the replicas collide on the identity %s, since they share a host; "+
+		return g.Failure(contender, "the replicas collide on the identity %s, since they share a host; "+
 			"give each its own with {name}", identities[0])
 	}
 
@@ -286,9 +285,9 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 		}
 	}
 	for _, e := range r.History {
-		if n := kinds[kindOfWork(e)]; e.Op == history.OpWork && n[e.Client] >= firstUnits && n[1-e.Client] == 0 {
+		if n := kinds[kindOfWork(e)]; e.Op == history.OpWork && n[e.Client] >= replica.FirstUnits && n[1-e.Client] == 0 {
 			standby := first(r.History, history.OpWork, script.Contender)
-			return g.failure(contender, "--work matches the standby too, as in %q; let it match only what the leader does. "+
+			return g.Failure(contender, "--work matches the standby too, as in %q; let it match only what the leader does. "+
 				"If both really work, let their lines differ only in words with digits", standby.Detail)
 		}
 	}
@@ -299,6 +298,6 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 // next: the reply is removed, and each word with a digit becomes #. For example, "tick 17" and "tick
 // 18" are both of the kind "tick #".
 func kindOfWork(e history.Event) string {
-	text, _, _ := strings.Cut(e.Detail, arrow)
-	return varying.ReplaceAllString(text, "#")
+	text, _, _ := strings.Cut(e.Detail, replica.Arrow)
+	return replica.WithoutNumbers(text)
 }

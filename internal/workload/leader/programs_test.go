@@ -1,6 +1,6 @@
 //go:build linux
 
-package replica_test
+package leader_test
 
 import (
 	"context"
@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -47,23 +48,23 @@ type elector struct {
 }
 
 var electors = map[string]func(address, lock string){
-	"careful":         elector{take: "TAKE", trusts: lease / 2}.run,
-	"overstays":       elector{take: "TAKE", trusts: 3 * lease / 2}.run,
-	"overstays-known": elector{take: "SET", trusts: 3 * lease / 2}.run,
-	"drains":          elector{take: "SET", trusts: lease / 2, drains: true}.run,
+	"careful":         elector{take: "TAKE", trusts: apptest.Lease / 2}.run,
+	"overstays":       elector{take: "TAKE", trusts: 3 * apptest.Lease / 2}.run,
+	"overstays-known": elector{take: "SET", trusts: 3 * apptest.Lease / 2}.run,
+	"drains":          elector{take: "SET", trusts: apptest.Lease / 2, drains: true}.run,
 	"fenced":          elector{take: "SET", trusts: time.Hour, fenced: true}.run,
-	"unfenced":        elector{take: "SET", trusts: lease / 2, unfenced: true}.run,
-	"fragile":         elector{take: "SET", trusts: lease / 2, fenced: true, fragile: true}.run,
-	"resumes":         elector{take: "SET", trusts: lease / 2, resumes: 6 * lease}.run,
-	"copies":          elector{take: "SET", trusts: lease / 2, copies: 5 * lease}.run,
-	"hangs":           elector{take: "SET", trusts: lease / 2, hangs: 5 * lease}.run,
+	"unfenced":        elector{take: "SET", trusts: apptest.Lease / 2, unfenced: true}.run,
+	"fragile":         elector{take: "SET", trusts: apptest.Lease / 2, fenced: true, fragile: true}.run,
+	"resumes":         elector{take: "SET", trusts: apptest.Lease / 2, resumes: 6 * apptest.Lease}.run,
+	"copies":          elector{take: "SET", trusts: apptest.Lease / 2, copies: 5 * apptest.Lease}.run,
+	"hangs":           elector{take: "SET", trusts: apptest.Lease / 2, hangs: 5 * apptest.Lease}.run,
 }
 
 func (e elector) run(address, lock string) {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	call := func(op, argument string) bool {
-		reply, _ := ask(address, op, lock, strconv.Itoa(os.Getpid()), argument, "PX", strconv.FormatInt(lease.Milliseconds(), 10))
+		reply, _ := apptest.Ask(address, op, lock, strconv.Itoa(os.Getpid()), argument, "PX", strconv.FormatInt(apptest.Lease.Milliseconds(), 10))
 		return reply == "+OK"
 	}
 	failed := false
@@ -76,12 +77,12 @@ func (e elector) run(address, lock string) {
 		case !failed:
 			failed = !call("FCALL", "tick") && e.fragile
 		}
-		time.Sleep(lease / 20)
+		time.Sleep(apptest.Lease / 20)
 	}
 	renewed, waited := time.Now(), time.Duration(0)
 	for ; !call(e.take, "NX"); renewed = time.Now() {
-		time.Sleep(2 * lease)
-		waited += 2 * lease
+		time.Sleep(2 * apptest.Lease)
+		waited += 2 * apptest.Lease
 		if waited < e.copies && !call("EXISTS", "XX") {
 			time.Sleep(time.Hour)
 		}
@@ -95,11 +96,11 @@ func (e elector) run(address, lock string) {
 			renewed = sent
 		}
 	}
-	if e.trusts > lease { // or timeouts and a slow renewal could keep all its work within the lease
+	if e.trusts > apptest.Lease { // or timeouts and a slow renewal could keep all its work within the lease
 		work()
 	}
 	call("DEL", "XX")
-	for end := time.Now().Add(lease / 2); e.drains && time.Now().Before(end); {
+	for end := time.Now().Add(apptest.Lease / 2); e.drains && time.Now().Before(end); {
 		work()
 	}
 	for time.Sleep(e.resumes); e.resumes > 0; {
@@ -108,32 +109,19 @@ func (e elector) run(address, lock string) {
 	os.Exit(1)
 }
 
-// checkKinds checks the kinds of the findings that fail s.
-func checkKinds(t *testing.T, s *explore.Summary, want string) {
-	t.Helper()
-	skipIfStalled(t, s)
-	status, why := s.Verdict()
-	if got := violations(s); !strings.HasSuffix(got, want) || want == "" && status != verdict.OK {
-		for _, r := range s.Probes {
-			t.Logf("%s: %v", r.Scenario.Probe.Name(), r.History)
-		}
-		t.Fatalf("got %q, %s %s; want %q; measured %+v", got, status, why, want, s.Profile)
-	}
-}
-
 func TestLeaseEnds(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	store := startStore(t)
+	store := apptest.StartStore(t)
 	type test struct {
 		program, only string
 		ttl           time.Duration
 		want          string
 		untested      bool
 	}
-	sideBySide(t, map[string]test{
-		"within a declared lease": {program: "careful", only: "leader/0/partition,leader/0/terminate", ttl: lease},
-		"after a declared lease":  {program: "overstays", only: "leader/0/partition", ttl: lease, want: "late-work"},
+	apptest.SideBySide(t, map[string]test{
+		"within a declared lease": {program: "careful", only: "leader/0/partition,leader/0/terminate", ttl: apptest.Lease},
+		"after a declared lease":  {program: "overstays", only: "leader/0/partition", ttl: apptest.Lease, want: "late-work"},
 		"after a stated lease":    {program: "overstays-known", only: "leader/0/partition", want: "late-work"},
 		"an unknown lease":        {program: "careful", only: "in-turn", untested: true},
 		"after a release":         {program: "drains", only: "leader/0/terminate", want: "late-work"},
@@ -141,15 +129,15 @@ func TestLeaseEnds(t *testing.T) {
 	}, func(t *testing.T, _ string, c test) {
 		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, c.program, "{address}", "{lock}"}, Work: "tick"}
 		a.TTL = scenario.Duration(c.ttl)
-		s, err := run(t, backend.TCPPrefix+store, a, strings.Split(c.only, ",")...)
+		s, err := apptest.Run(t, backend.TCPPrefix+store, a, strings.Split(c.only, ",")...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, c.want)
+		apptest.CheckKinds(t, s, c.want)
 		if got := slices.ContainsFunc(s.NotTested, func(n explore.NotTested) bool { return strings.Contains(n.Why, "--ttl") }); got != c.untested {
 			t.Errorf("not tested: %v", s.NotTested)
 		}
-		if r := s.Probes[0]; !c.untested && (r.Params.TTL != lease || r.Scenario.Application.TTL != a.TTL) {
+		if r := s.Probes[0]; !c.untested && (r.Params.TTL != apptest.Lease || r.Scenario.Application.TTL != a.TTL) {
 			t.Errorf("the ttl is %s, and %s in the scenario", r.Params.TTL, r.Scenario.Application.TTL)
 		}
 	})
@@ -158,20 +146,20 @@ func TestLeaseEnds(t *testing.T) {
 func TestLateEffects(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	store := startStore(t)
+	store := apptest.StartStore(t)
 	type test struct{ only, want string }
-	sideBySide(t, map[string]test{
+	apptest.SideBySide(t, map[string]test{
 		"fragile": {"leader/3/error-reply", "leader/interrupted/stuck"},
 		"resumes": {"leader/0/partition", "leader/interrupted/late-work"},
 		"copies":  {"leader/0/crash", ""},
 		"hangs":   {"leader/0/crash", "stuck"},
 	}, func(t *testing.T, program string, c test) {
 		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
-		s, err := run(t, backend.TCPPrefix+store, a, c.only)
+		s, err := apptest.Run(t, backend.TCPPrefix+store, a, c.only)
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, c.want)
+		apptest.CheckKinds(t, s, c.want)
 		if said := strings.Contains(fmt.Sprint(s.NotTested), "a standby that has run for less than"); said != (program == "copies") {
 			t.Errorf("not tested: %v", s.NotTested)
 		}
@@ -185,14 +173,14 @@ func TestLateEffects(t *testing.T) {
 func TestLateWriteNeedsFence(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	store := startStore(t)
-	sideBySide(t, map[string]int{"unfenced": 1, "fenced": 0}, func(t *testing.T, program string, want int) {
+	store := apptest.StartStore(t)
+	apptest.SideBySide(t, map[string]int{"unfenced": 1, "fenced": 0}, func(t *testing.T, program string, want int) {
 		a := subjects.Application{Command: []string{os.Args[0], serviceFlag, program, "{address}", "{lock}"}, Work: "tick"}
-		s, err := run(t, backend.TCPPrefix+store, a, "leader/2/delay-request")
+		s, err := apptest.Run(t, backend.TCPPrefix+store, a, "leader/2/delay-request")
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, "")
+		apptest.CheckKinds(t, s, "")
 		if got := s.Count(executor.ProbeLimitation); got != want {
 			t.Errorf("%d limitations, want %d: %v", got, want, s.Probes[0].History)
 		}
@@ -204,11 +192,11 @@ func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
 	t.Parallel()
 	a := subjects.Application{Command: []string{os.Args[0], serviceFlag, "copies", "{address}", "{lock}"}, Work: "tick"}
 	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
-		scenario.Scenario{Backend: backend.TCPPrefix + startStore(t)}, explore.Config{Strict: true, Only: []string{"leader/0/crash"}})
+		scenario.Scenario{Backend: backend.TCPPrefix + apptest.StartStore(t)}, explore.Config{Strict: true, Only: []string{"leader/0/crash"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "stuck")
+	apptest.CheckKinds(t, s, "stuck")
 }
 
 const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; sleep 0.1 9>&-; done"
@@ -216,11 +204,11 @@ const flockService = "exec 9>{shared}/lock; flock 9; while :; do echo tick; slee
 func TestProbeWithoutTakeoverSaysSo(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/crash", "leader/0/pause")
+	s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}, "leader/0/crash", "leader/0/pause")
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "")
+	apptest.CheckKinds(t, s, "")
 	if s.Count(executor.ProbeOK) != 1 || !strings.Contains(fmt.Sprint(s.NotTested), "a takeover during pause") {
 		t.Errorf("%d probes are ok; not tested: %v", s.Count(executor.ProbeOK), s.NotTested)
 	}
@@ -232,11 +220,11 @@ func TestSlowStartCostsOneRun(t *testing.T) {
 	t.Parallel()
 	a := subjects.Application{Command: []string{"sh", "-c", "[ -e {shared}/slow ] && sleep 600; " + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; case $(wc -l <runs) in 3) touch {shared}/slow;; [4-9]) sleep 25;; esac"
-	s, err := run(t, "none", a, "leader/0/terminate")
+	s, err := apptest.Run(t, "none", a, "leader/0/terminate")
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "")
+	apptest.CheckKinds(t, s, "")
 }
 
 // Each run has a server of its own. Those of the first crash and of the first probe do not come up.
@@ -257,24 +245,24 @@ func TestSlowServerCostsOneRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkKinds(t, s, "")
+	apptest.CheckKinds(t, s, "")
 }
 
 func TestFailingJobs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const work = " {shared}/lock sh -c 'echo tick; sleep 1; echo tick'"
-	sideBySide(t, map[string]string{
+	apptest.SideBySide(t, map[string]string{
 		"flock -n" + work:            "",
 		"sleep 1.5; flock -n" + work: "",
 		"flock -w 1.5" + work:        "",
 		"flock" + work + "; mkdir {shared}/done 2>/dev/null || { echo 'error: it exists'; echo bye; false; }": "replica-fails",
 	}, func(t *testing.T, job, want string) {
-		s, err := run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
+		s, err := apptest.Run(t, "none", subjects.Application{Command: []string{"sh", "-c", job}, Work: "tick"}, "together", "leader/0/crash")
 		if err != nil {
 			t.Fatal(err)
 		}
-		checkKinds(t, s, want)
+		apptest.CheckKinds(t, s, want)
 		explained := func(e history.Event) bool {
 			return e.Op == history.OpExit && strings.HasSuffix(e.Detail, "error: it exists")
 		}
@@ -295,7 +283,7 @@ func TestFaultAtFormerLeaderIsNotReached(t *testing.T) {
 	const resigns = "rmdir {shared}/resign 2>/dev/null && { for i in 1 2 3; do sleep 1; echo tick; done; sleep 600; }; "
 	a := subjects.Application{Command: []string{"sh", "-c", resigns + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -lt 3 ] || mkdir {shared}/resign"
-	s, err := run(t, "none", a, "leader/0/pause")
+	s, err := apptest.Run(t, "none", a, "leader/0/pause")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -313,7 +301,7 @@ func TestOverlapInRepeatedMeasurementCounts(t *testing.T) {
 	t.Parallel()
 	a := subjects.Application{Command: []string{"sh", "-c", "while [ -e {shared}/open ]; do echo tick; sleep 0.1; done; " + flockService}, Work: "tick"}
 	a.Setup = "cd " + t.TempDir() + "; echo >>runs; [ $(wc -l <runs) -ne 2 ] || touch {shared}/open"
-	s, err := run(t, "none", a, "leader/0/crash")
+	s, err := apptest.Run(t, "none", a, "leader/0/crash")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,177 @@
+package leader
+
+// This file runs one probe. It tells package replica what the lines and requests of an application
+// with a leader mean, and completes the record.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+// Play runs the probe s.Probe of the application app on a new server, and returns the record of the
+// run, which the caller must still check. replica.Group.Play describes the use of l and the errors.
+//
+// The status of the result is executor.ProbeNotReached if the fault did not fire, and
+// executor.ProbeNoTakeover if no standby took over from a leader that the fault stopped. Otherwise
+// the status is empty.
+//
+// If the probe has no profile, Play makes the application's first run, and returns the measured
+// profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
+// with a crash can show.
+func Play(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
+) (*executor.Result, error) {
+	g, err := newGroup(app, s)
+	if err != nil {
+		return nil, err
+	}
+	r, err := g.Play(ctx, backends, l, replica.Hooks{
+		Classifier: g.requests.Classifier,
+		ClassOf:    g.requests.classOf,
+		Script:     g.play,
+		Line:       g.lineOp,
+		Request:    g.noteRequest,
+		Complete:   g.addLeases,
+		Assess:     g.assess,
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.Outcome.StandbyTookLock = standbyTookLock(r)
+	return r, nil
+}
+
+// Params returns the parameters with which the history of the probe s.Probe is checked; see
+// replica.Params. If the lease is unknown, the TTL is s.TTL, or the measured time of a takeover if
+// that is longer.
+func Params(s scenario.Scenario) history.Params {
+	return replica.Params(s, max(s.TTL, s.Probe.Profile.Takeover))
+}
+
+// A group is the replicas of one probe of an application with a leader. Its methods make up the
+// probe's script; replica.Group says how a script deals with errors.
+type group struct {
+	*replica.Group
+	// app is the application, with its secrets unmasked.
+	app *subjects.Application
+	// probe is the probe that is being played; see replica.Group.Probe.
+	probe *script.Probe
+	// lease is the length of the program's lease, or a substitute if the length is unknown; see
+	// Params. Many waits of a script are derived from it.
+	lease time.Duration
+	// requests decides which requests are work, and which are the lock's.
+	requests *classifier
+}
+
+// newGroup returns the group for the probe of s. It returns an error if the application cannot run on
+// the backend, or if a pattern or the probe is invalid.
+func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
+	replicas, err := replica.NewGroup(app, s, Params)
+	if err != nil {
+		return nil, err
+	}
+	if app.Work == "" && s.Backend != replica.Kubernetes {
+		return nil, fmt.Errorf("%w: on this backend, --work must say which lines of output, or which requests, are work; "+
+			"for a scheduler or a queue, use --task", executor.ErrSetup)
+	}
+	c, err := replica.NewClassifier(app.Work, s.Probe.Profile.Work, replicas.Secrets())
+	if err != nil {
+		return nil, err
+	}
+	g := &group{
+		Group:    replicas,
+		app:      app,
+		probe:    replicas.Probe(),
+		lease:    Params(s).TTL,
+		requests: &classifier{Classifier: c, secrets: replicas.Secrets()},
+	}
+	return g, replica.Validate(*g.probe, Starting, Takeover, Leader, Standby, replica.Server)
+}
+
+// play plays the script of the probe.
+func (g *group) play() {
+	if g.Measures() {
+		g.firstRun()
+	} else {
+		g.steps()
+	}
+}
+
+// lineOp says whether a line that a replica has printed is a unit of work or ordinary output.
+func (g *group) lineOp(_ *replica.Replica, line string) (op history.Op, record bool) {
+	if g.requests.MatchesLine(line) {
+		return history.OpWork, true
+	}
+	return history.OpOutput, true
+}
+
+// noteRequest records q if it is a unit of work, and dates the unit from when q was sent. It always
+// returns true: a unit need not wait for its transaction to commit, because withoutFalseWork removes
+// the unit after a rollback.
+func (g *group) noteRequest(q wire.Request) bool {
+	if g.requests.IsWork(q) {
+		g.Replicas()[q.Client].Note(history.Event{
+			At:     int64(q.Sent),
+			Op:     history.OpWork,
+			Phase:  history.Info,
+			Detail: q.Text + replica.Arrow + q.Reply,
+		})
+	}
+	return true
+}
+
+// addLeases completes the history of an application with a leader, now that the outcomes of all
+// requests are known. It corrects the units of work, and adds the events of the leases. In the first
+// run it also measures the profile. It returns a set-up error if the replicas turn out to have no
+// leader, or if the measurement shows a mistake in the set-up.
+func (g *group) addLeases(r *executor.Result) error {
+	c := g.requests
+	r.History = c.withoutFalseWork(r.History, r.Requests)
+	// If the host has stalled for long, leases may have expired, and the work may have changed hands
+	// for that reason. Such a run is no evidence that the replicas take turns. The first run is
+	// examined even then, because all later probes depend on it.
+	steady := r.Counters.Stalled < limits.LongStall(g.lease)
+	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
+	filled := steady && g.probe.HasFault() && fillsIn(*g.Params(), r.History)
+	if turns || filled {
+		return fmt.Errorf("%w: %w", executor.ErrSetup, ErrTakesTurns)
+	}
+	if g.Measures() {
+		if err := g.measure(r); err != nil {
+			return err
+		}
+	}
+	// Any run of a job may be the first to show that the job fails when the lock is held.
+	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
+		w.FailsIfHeld = true
+	}
+	c.addDelays(r.History, r.Requests)
+	r.AddEvents(c.leaseEvents(r.History, r.Requests))
+	return nil
+}
+
+// assess marks r if the run could not show an overlap, or lacks the takeover that the probe aims at.
+func (g *group) assess(r *executor.Result) {
+	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }
+	switch {
+	case limits.StallHidesOverlap(&r.Params, r.History):
+		const why = "the host stalled so much that two replicas may only have seemed to work in turn"
+		r.History = append(r.History, history.Event{
+			At: int64(r.Params.End), Op: history.OpSkip, Phase: history.Info, Detail: why,
+		})
+	case aimsAtTakeover(*g.probe) && !slices.ContainsFunc(g.Replicas()[script.Contender:], worked):
+		r.Outcome.Status = executor.ProbeNoTakeover
+	}
+}

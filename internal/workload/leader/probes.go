@@ -1,0 +1,154 @@
+package leader
+
+// This file lists the probes of an application with a leader. A probe here is only a description: a
+// fault, the step at which the fault begins, and a reaction. steps.go plays the probes.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+// The steps at which a fault can begin, for an application with a leader. They are the values of
+// script.Point.Step, and the first part of a probe's name, as in "leader/0/partition". A fault of the
+// server has the step replica.Server.
+const (
+	// Starting means that the fault hits the victim while it starts and takes a free lock.
+	Starting = "starting"
+	// Takeover is like Starting, but a leader has crashed before and left its expired lock behind.
+	Takeover = "takeover"
+	// Leader means that the fault hits the victim while it is the leader.
+	Leader = "leader"
+	// Standby means that the fault hits the victim while another replica is the leader.
+	Standby = "standby"
+)
+
+// classIndex gives the script.Point.Index for a fault that hits a class of requests in the step
+// Leader or Standby. The index is the number in the probe's name: "leader/1/error-reply" hits the
+// lock's requests. A fault that begins between requests has the index 0.
+var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
+
+// Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
+// Standby and replica.Server. They cover every effect that can be injected with a real server, at every
+// target and with every trigger that suits the effect. work is the application's profile, and lease
+// is the length of its lease. Probes with simpler faults come first.
+func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
+	// These three effects go first, because their findings are the easiest to understand.
+	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
+	others := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return slices.Contains(simplest, e) })
+	for _, effect := range append(simplest, others...) {
+		info := fault.Describe(effect)
+		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
+		switch {
+		case live.Lacks(nil).Check(f) != nil:
+			// The effect cannot be injected with a real server, even if the run lacks nothing.
+		case info.OnStore():
+			f.Target = fault.Store
+			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)
+		case work.Job:
+			// A job gets no probes in the step Standby, because its replicas stand by only briefly.
+			probes = append(probes, probesOf(f, Leader, work.Leader)...)
+		default:
+			probes = slices.Concat(probes, probesOf(f, Leader, work.Leader), probesOf(f, Standby, work.Standby))
+		}
+	}
+	return probes
+}
+
+// probesOf returns the probes of the fault f in one step: one probe for each trigger and reaction
+// that suits f. sends says which classes of requests the target keeps sending in that step, because a
+// fault at any other class would never fire.
+func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
+	add := func(index int, t fault.Trigger, r script.Reaction) {
+		f.Trigger = t
+		probes = append(probes, script.Probe{
+			Script: replica.InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r,
+		})
+	}
+	info := fault.Describe(f.Effect)
+	// Add the probes in which the fault begins between requests.
+	if !info.OnMessage() {
+		add(0, fault.Trigger{}, script.Stays)
+	}
+	if replica.BreaksConnections(f) {
+		add(0, fault.Trigger{}, script.Long)
+	}
+	if info.Impact == fault.Pauses {
+		add(0, fault.Trigger{}, replica.Terminated)
+	}
+	// Add the probes in which the fault hits requests. AllRequests differs from the other two classes
+	// only if the target sends both.
+	sent := map[fault.Class]bool{
+		fault.LockRequests: sends.Lock,
+		fault.WorkRequests: sends.Work,
+		fault.AllRequests:  sends.Lock && sends.Work,
+	}
+	for _, class := range []fault.Class{fault.LockRequests, fault.WorkRequests, fault.AllRequests} {
+		switch {
+		case !sent[class]:
+		case info.OnMessage():
+			add(classIndex[class], fault.Trigger{Class: class, Every: true}, script.Stays)
+		case info.Moments != nil && class != fault.AllRequests:
+			// An effect on the whole replica, such as a crash, begins when the server has applied the
+			// next request of the class. AllRequests would add nothing, because the next request of
+			// all is also the next request of one of the other two classes.
+			add(classIndex[class], fault.Trigger{Class: class, Moment: fault.Applied, Nth: 1}, script.Stays)
+		}
+	}
+	return probes
+}
+
+// StartProbes returns the probes of the step Starting. requests has a trigger for each of the lock's
+// requests that a replica sends when it starts.
+//
+// In one probe, the victim is cut off from the server from the beginning. Each of the requests then
+// gets three probes: the request is delayed while the contender tries to take the lock, the
+// connection is reset before the reply, or the victim crashes once the request has been applied. If
+// the program is a job, a fourth probe delays the request until the contender has done a whole run.
+func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
+	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
+		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
+		probes = append(probes, script.Probe{
+			Script: replica.InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r,
+		})
+	}
+	add(0, fault.Partition, fault.Trigger{}, script.Stays)
+	for i, t := range requests {
+		add(i+1, fault.DelayRequest, t, script.CutsIn)
+		if job {
+			add(i+1, fault.DelayRequest, t, script.CutsInAndLeaves)
+		}
+		add(i+1, fault.ResetReply, t, script.Stays)
+		t.Moment = fault.Applied
+		add(i+1, fault.Crash, t, script.Stays)
+	}
+	return probes
+}
+
+// TakeoverProbes returns the probes of the step Takeover. requests has a trigger for each request
+// with which a replica takes over the expired lock of a dead leader. Each probe delays one of these
+// requests while the contender tries to take the lock, to show whether the takeover is atomic.
+func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
+	for _, p := range StartProbes(requests, false) {
+		if p.Reaction == script.CutsIn {
+			p.Point.Step = Takeover
+			probes = append(probes, p)
+		}
+	}
+	return probes
+}
+
+// aimsAtTakeover reports whether the fault of p kills the leader or keeps it from renewing its lock,
+// so that a standby is expected to take over. A fault that hits only requests other than the lock's
+// does neither.
+func aimsAtTakeover(p script.Probe) bool {
+	info := fault.Describe(p.Fault.Effect)
+	stops := info.Blocks || info.Impact == fault.Kills
+	sparesLock := info.OnMessage() && p.Fault.Class == fault.WorkRequests
+	return p.Point.Step == Leader && stops && !sparesLock
+}

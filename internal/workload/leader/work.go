@@ -1,0 +1,77 @@
+package leader
+
+// This file has the uses of the classifier of requests that only an application with a leader has.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+// A classifier decides which requests are work, and which are the lock's. Its methods in this package
+// also find leases, releases and the causes of exits in the requests.
+type classifier struct {
+	*replica.Classifier
+	// secrets masks the names of locks before they go into the profile or the history.
+	secrets *redact.Redactor
+	// maskedLeases has the names of the Kubernetes Leases that contain a secret; see leaseName.
+	maskedLeases []string
+}
+
+// withoutFalseWork removes from h the units of work that have turned out not to be work since
+// noteRequest recorded them: their request was rolled back, or has been recognized as one of the
+// lock's. It modifies h, and returns the shortened history.
+func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {
+	// A unit of work is matched with its request by the client and the time of sending.
+	wrong := map[history.Event]bool{}
+	for _, q := range requests {
+		if q.Outcome() == wire.Refused || c.IsLockRequest(q) {
+			wrong[history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}] = true
+		}
+	}
+	return slices.DeleteFunc(h, func(e history.Event) bool { return wrong[history.Event{At: e.At, Op: e.Op, Client: e.Client}] })
+}
+
+// addDelays sets the Delay of each unit of work in h that is a request. The delay is the time from
+// the sending of the request until it took effect, which in a transaction is at the commit. The
+// checker needs the delay to notice a write that arrived after another replica had taken over.
+func (c *classifier) addDelays(h history.Events, requests []wire.Request) {
+	delays := map[history.Event]time.Duration{}
+	for _, q := range requests {
+		if c.Attempts(q) {
+			unit := history.Event{At: int64(q.Sent), Op: history.OpWork, Client: q.Client}
+			delays[unit] = max(q.Sent, q.Delivered, q.TookEffect()) - q.Sent
+		}
+	}
+	for i, e := range h {
+		h[i].Delay = delays[history.Event{At: e.At, Op: e.Op, Client: e.Client}]
+	}
+}
+
+// classOf returns the class by which a fault selects q. Every request that is not the lock's is in
+// fault.WorkRequests, even if it is no unit of work, because a request such as a read still serves
+// the work.
+func (c *classifier) classOf(q wire.Request) fault.Class {
+	if c.IsLockRequest(q) {
+		return fault.LockRequests
+	}
+	return fault.WorkRequests
+}
+
+// traffic reports which classes of requests a client has sent between the times from and to. It
+// ignores requests that only maintain a connection.
+func (c *classifier) traffic(requests []wire.Request, client int, from, to time.Duration) history.Traffic {
+	sent := map[fault.Class]bool{}
+	for _, q := range requests {
+		within := from < q.Sent && q.Sent < to
+		if q.Client == client && within && !q.Background {
+			sent[c.classOf(q)] = true
+		}
+	}
+	return history.Traffic{Lock: sent[fault.LockRequests], Work: sent[fault.WorkRequests]}
+}

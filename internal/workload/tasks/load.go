@@ -1,0 +1,179 @@
+package tasks
+
+// This file follows the load: the user's --load command, which submits tasks.
+//
+// The load may print the ID of each task that it submits, so that the checker can notice a task that
+// never begins. The user gives no pattern for those lines. Instead, the first run learns a pattern by
+// searching the load's output for the IDs of tasks that have begun.
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+// A load is the state of the --load command. The group's lock guards it.
+type load struct {
+	// submits matches the lines with which the load reports a submitted task, and captures the task's
+	// ID. It is nil if no such pattern is known.
+	submits *regexp.Regexp
+	// printed has the first replica.MaxLines lines of the load's output, from which submits is
+	// learned. Only At and Detail are set in each event.
+	printed history.Events
+	// last is when the load last reported a submitted task, or 0.
+	last time.Duration
+	// paused reports whether the script has paused the load; see pauseLoad.
+	paused bool
+}
+
+// ignored returns the last line of the load that might name a task, because it has a digit, but that
+// l.submits does not match. The report shows the line, to warn that such tasks are not followed. The
+// result is "" if there is no such line. l.submits must not be nil.
+func (l *load) ignored() string {
+	for _, line := range slices.Backward(l.printed) {
+		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
+			return line.Detail
+		}
+	}
+	return ""
+}
+
+// pollInterval is the time between two tests of a condition on the task log. Such a condition looks
+// at all tasks, so it is polled rather than tested after every event.
+const pollInterval = 50 * time.Millisecond
+
+// loadMustWait reports whether the load must submit no tasks for now, because the script has paused
+// it or because the replicas are far behind.
+func (g *group) loadMustWait() bool {
+	// The replicas are behind if this many submitted tasks have not begun.
+	const maxWaiting = 10
+	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
+	// load goes on once no task has been submitted or begun for this long.
+	const quiet = 2 * time.Second
+	return g.tasksShow(func(l *history.TaskLog) bool {
+		// With the zero profile, Unfinished returns only the tasks that have not begun.
+		var beginsOnly history.TaskProfile
+		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
+		return g.load.paused || behind && g.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet
+	})
+}
+
+// pauseLoad keeps the load from submitting tasks until resume is called.
+func (g *group) pauseLoad() (resume func()) {
+	set := func(paused bool) {
+		g.Lock()
+		defer g.Unlock()
+		g.load.paused = paused
+	}
+	set(true)
+	return func() { set(false) }
+}
+
+// readLoad is called for each line of the load's output. It records the task that the line submits,
+// if any, and keeps the line for learnSubmissions.
+func (g *group) readLoad(line string) {
+	g.Lock()
+	defer g.Unlock()
+	e := history.Event{At: int64(g.Now()), Detail: g.Secrets().String(strings.TrimSpace(line))}
+	if g.load.submits != nil {
+		g.noteSubmission(e)
+	}
+	if len(g.load.printed) < replica.MaxLines {
+		g.load.printed = append(g.load.printed, e)
+	}
+}
+
+// noteSubmission adds a submission to the history if a line of the load matches g.load.submits. The
+// ID must contain a digit, so that a word such as OK is not taken for a task. The group must be
+// locked.
+func (g *group) noteSubmission(line history.Event) {
+	if id := g.taskID(g.load.submits, line.Detail); hasDigit(id) {
+		e := history.Event{At: line.At, Op: history.OpSubmit, Phase: history.Info, Task: id}
+		g.load.last = e.Time()
+		g.tasks.log.Add(e)
+		g.Driver().Note(e)
+	}
+}
+
+func hasDigit(s string) bool { return strings.ContainsFunc(s, unicode.IsDigit) }
+
+// learnSubmissions tries to learn g.load.submits from the load's output so far, unless the pattern is
+// known already. If it succeeds, it records the submissions in the earlier lines, and readLoad
+// records those in later lines.
+func (g *group) learnSubmissions() {
+	g.Lock()
+	defer g.Unlock()
+	if g.load.submits != nil {
+		return
+	}
+	g.load.submits = submitPattern(g.load.printed, g.tasks.log.Tasks)
+	for _, line := range g.load.printed {
+		g.noteSubmission(line)
+	}
+}
+
+// submitPattern returns a regular expression for the lines with which the load reports its tasks. The
+// expression has one group, which captures the ID. The result is nil if no pattern is found.
+//
+// Each line that contains the ID of a known task is generalized into a candidate pattern. The first
+// candidate that also captures the ID of another task wins, because a single match may be chance. For
+// example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that candidate is
+// confirmed only if there is also a line such as "INSERT 0 2".
+func submitPattern(lines history.Events, tasks []*history.Task) *regexp.Regexp {
+	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
+	for _, t := range tasks {
+		var own []*regexp.Regexp // the candidates from the lines of t
+		// word matches a line with the ID as a whole word, and captures the text before and after it.
+		word := regexp.MustCompile(`^(|.*[^\w-])` + regexp.QuoteMeta(t.ID) + `(|[^\w-].*)$`)
+		for _, line := range lines {
+			if !hasDigit(t.ID) || !strings.Contains(line.Detail, t.ID) {
+				continue
+			}
+			for _, p := range patterns {
+				if m := p.FindStringSubmatch(line.Detail); len(m) > 1 && m[1] == t.ID {
+					return p
+				}
+			}
+			if m := word.FindStringSubmatch(strings.ToValidUTF8(line.Detail, "")); m != nil {
+				own = append(own, regexp.MustCompile("^"+likeText(m[1])+likeID(t.ID)+likeText(m[2])+"$"))
+			}
+		}
+		patterns = slices.Concat(patterns, own)
+	}
+	return nil
+}
+
+// likeText returns a regular expression that matches text, and any text that differs from it only in
+// numbers and IDs. For example, the expression for "batch 7: sent" also matches "batch 12: sent".
+func likeText(text string) string {
+	parts := number.Split(text, -1)
+	for i := range parts {
+		parts[i] = regexp.QuoteMeta(parts[i])
+	}
+	return strings.Join(parts, `[\w.-]+`)
+}
+
+// likeID returns a capturing group that matches IDs which look like id. They consist of letters,
+// digits, underscores, hyphens and any other punctuation that id has, and are at least half as long
+// as id. The least length keeps a short reply such as "1" from being taken for an ID such as
+// "a1b2c3".
+func likeID(id string) string {
+	class := `\w\-`
+	for _, c := range punctuation.FindAllString(id, -1) {
+		class += regexp.QuoteMeta(c)
+	}
+	return fmt.Sprintf(`([%s]{%d,})`, class, (len(id)+1)/2)
+}
+
+var (
+	// number matches a number, or a whole word that contains a digit and so is probably an ID.
+	number = regexp.MustCompile(`[\w.-]*\d[\w.-]*`)
+	// punctuation matches one character other than a letter, a digit, an underscore or a hyphen.
+	punctuation = regexp.MustCompile(`[^\w-]`)
+)

@@ -1,0 +1,112 @@
+package tasks
+
+// This file runs one probe. It tells package replica what the lines and requests of an application
+// with tasks mean, and when the load must wait.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+)
+
+// Play runs the probe s.Probe of the application app on a new server, and returns the record of the
+// run, which the caller must still check. replica.Group.Play describes the use of l and the errors.
+//
+// The status of the result is executor.ProbeNotReached if the fault did not fire or missed its task.
+// Otherwise the status is empty.
+//
+// If the probe has no profile, Play makes the application's first run, and returns the measured
+// profile in the result's Scenario.Probe. That profile lacks the time for which an interrupted task
+// waits, which only a run with a crash can show.
+func Play(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
+) (*executor.Result, error) {
+	g, err := newGroup(app, s)
+	if err != nil {
+		return nil, err
+	}
+	return g.Play(ctx, backends, l, replica.Hooks{
+		Classifier:   g.requests,
+		ClassOf:      chooseRequests(*g.probe, g.Secrets()),
+		Script:       g.play,
+		Line:         g.noteLine,
+		Request:      g.noteRequest,
+		Event:        func(e history.Event) { g.tasks.log.Add(e) },
+		LoadLine:     g.readLoad,
+		LoadMustWait: g.loadMustWait,
+		Assess: func(r *executor.Result) {
+			if missedTask(r) {
+				r.Outcome.Status = executor.ProbeNotReached
+			}
+		},
+	})
+}
+
+// Params returns the parameters with which the history of the probe s.Probe is checked; see
+// replica.Params. s must have an application.
+//
+// If the lease is unknown, the TTL is s.TTL. The profile's Takeover, which is how long an interrupted
+// task waited until it began again, is no estimate of the lease, because a queue may take much longer
+// to hand the task out again.
+func Params(s scenario.Scenario) history.Params {
+	p := replica.Params(s, s.TTL)
+	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
+	return p
+}
+
+// A group is the replicas of one probe of an application with tasks. Its methods make up the probe's
+// script; replica.Group says how a script deals with errors.
+type group struct {
+	*replica.Group
+	// app is the application, with its secrets unmasked.
+	app *subjects.Application
+	// probe is the probe that is being played; see replica.Group.Probe.
+	probe *script.Probe
+	// lease is the length of the program's lease, or a substitute if the length is unknown; see
+	// Params. Many waits of a script are derived from it.
+	lease time.Duration
+	// requests takes a request for work if the request either begins or ends a task. It has no pattern
+	// of the lock's requests, so every other request counts as the lock's.
+	requests *replica.Classifier
+	// tasks follows the application's tasks.
+	tasks taskTracker
+	// load is the state of the user's --load command.
+	load load
+}
+
+// newGroup returns the group for the probe of s. It returns an error if the application cannot run on
+// the backend, or if the application, the probe or a pattern in the profile is invalid.
+func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
+	replicas, err := replica.NewGroup(app, s, Params)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(app.Validate(), replica.Validate(*s.Probe, Idle, Claim, Work, Ack, replica.Server)); err != nil {
+		return nil, err
+	}
+	g := &group{Group: replicas, app: app, probe: replicas.Probe(), lease: Params(s).TTL}
+	m := g.probe.Profile.Work
+	either := app.Task
+	g.tasks.begins = regexp.MustCompile(app.Task)
+	if app.Done != "" {
+		g.tasks.done = regexp.MustCompile(app.Done)
+		either = fmt.Sprintf("(?:%s)|(?:%s)", app.Task, app.Done)
+	}
+	if m.Tasks.Submits != "" {
+		if g.load.submits, err = regexp.Compile(m.Tasks.Submits); err != nil {
+			return nil, err
+		}
+	}
+	g.requests, err = replica.NewClassifier(either, m, g.Secrets())
+	return g, err
+}
