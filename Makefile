@@ -28,7 +28,7 @@ judges = -skip=^(TestScripts|TestPinnedTraceHashes|TestVerdictsGolden|TestHashIs
 else
 mutated = lock
 FILES = core.go core_table.go shared.go
-judges = -tags=mutants -run=^TestSweep$$
+judges = -tags=mutants -run=^TestCampaign$$
 endif
 spared = $(filter-out $(FILES) %_test.go,$(notdir $(wildcard $(mutated)/*.go)))
 gremlins_version = v0.6.0
@@ -41,7 +41,7 @@ $(gremlins):
 # original's tests, which therefore must not be cached, and includes the time to compile it.
 mutants: $(gremlins)
 	rm -f violations.out
-	cp lock/testdata/sweep_test.go lock/; trap 'rm lock/sweep_test.go' EXIT; trap exit INT TERM; \
+	cp lock/testdata/campaign_test.go lock/; trap 'rm lock/campaign_test.go' EXIT; trap exit INT TERM; \
 	ulimit -v 4000000; \
 	GOWORK=off GOFLAGS='$(shell go env GOFLAGS) -count=1 -vet=off $(judges)' LOCKPROOF_VIOLATIONS='$(CURDIR)/violations.out' \
 		$(gremlins) unleash ./$(mutated) --timeout-coefficient 10 -E / $(spared:%=-E ^%) \

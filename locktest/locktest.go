@@ -233,33 +233,33 @@ func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scen
 	return s, defaultWorkload && !subject.PromisesFor(subjects.Settings{TTL: s.TTL.D()}).RenewalOff
 }
 
-// newSweep returns the sweep of a simulated subtest.
-func (c *config) newSweep(subject subjects.Subject, faults string) (sweep search.Sweep, err error) {
-	sweep = search.Sweep{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
+// newCampaign returns the campaign of a simulated subtest.
+func (c *config) newCampaign(subject subjects.Subject, faults string) (campaign search.Campaign, err error) {
+	campaign = search.Campaign{Subject: subject, Workers: runtime.GOMAXPROCS(0), StopAfter: 1}
 	base := c.base(subject)
 	if base.Kinds, err = sim.ParseEffects(faults); err != nil {
-		return sweep, err
+		return campaign, err
 	}
 	base, needsLongHolds := c.complete(base, subject)
 	if needsLongHolds {
 		base = base.WithLongHolds()
 	}
 	if len(base.Plan) > 0 {
-		base.Kinds, sweep.FixedPlan = base.Plan.Effects(), true
+		base.Kinds, campaign.FixedPlan = base.Plan.Effects(), true
 	}
-	sweep.Base = base
-	sweep.First, sweep.Seeds, sweep.Budget = c.seedRange(defaultSeeds)
-	return sweep, nil
+	campaign.Base = base
+	campaign.First, campaign.Seeds, campaign.Budget = c.seedRange(defaultSeeds)
+	return campaign, nil
 }
 
 // simulate runs a subtest in the simulator.
 func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string) {
 	t.Helper()
-	sweep, err := c.newSweep(subject, faults)
+	campaign, err := c.newCampaign(subject, faults)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum, err := sweep.Run(t.Context())
+	sum, err := campaign.Run(t.Context())
 	switch {
 	case err != nil:
 		t.Fatal(err)

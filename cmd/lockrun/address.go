@@ -22,7 +22,7 @@ const (
 
 // address holds the flags that say where a lock is.
 type address struct {
-	kind      connect.Kind
+	kind      connect.Backend
 	backend   string
 	server    string
 	namespace string

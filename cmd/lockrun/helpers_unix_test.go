@@ -276,7 +276,7 @@ func (s testServer) flags(via string, more ...string) []string {
 	return append([]string{"--backend", s.backend, "--server", s.scheme + "://" + via, "--lock", "nightly"}, more...)
 }
 
-func (s testServer) kind(t testing.TB) connect.Kind {
+func (s testServer) kind(t testing.TB) connect.Backend {
 	t.Helper()
 	k, err := connect.Find(s.backend)
 	if err != nil {

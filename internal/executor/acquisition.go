@@ -35,21 +35,21 @@ type Acquisition struct {
 	thread *call.Thread
 	// grant is nil until the lock is granted. A downgrade replaces it with the shared grant.
 	grant *call.Grant
-	// steps is the queue of the calls on the lease that have not returned. The first is in
+	// queue has the calls on the lease that have not returned. The first is in
 	// progress.
-	steps []call.Step
+	queue []call.Invocation
 	// cancel cancels the call in progress. It is nil if there is no call that can be canceled.
 	cancel func()
 }
 
-// A Phase says how far an Acquisition has got.
-type Phase int
+// An AcquisitionState says how far an Acquisition has got.
+type AcquisitionState int
 
-// The phases, in the order in which an Acquisition passes through them. The only way back is
+// The states, in the order in which an Acquisition passes through them. The only way back is
 // Persist, which returns a failed acquire from Done to Waiting.
 const (
 	// Waiting means that the acquire has not returned, or that it has failed and will be repeated.
-	Waiting Phase = iota
+	Waiting AcquisitionState = iota
 	// Holding means that the lock was granted, and that the generator has not asked for a release.
 	// The lease may have expired or been lost since the grant.
 	Holding
@@ -67,7 +67,7 @@ type Status struct {
 	Client int
 	// Lock is the name of the lock.
 	Lock  string
-	Phase Phase
+	State AcquisitionState
 	// Err is the error of the latest failed attempt to acquire. After the grant, it is the result
 	// of the latest call on the lease other than a query (history.OpAsk).
 	Err error
@@ -76,7 +76,7 @@ type Status struct {
 	Validity time.Duration
 	// Busy reports that the acquire or a call on the lease has not returned. Queries do not count.
 	Busy bool
-	// Valid reports that the phase is Holding, and that the holder knows of no expiry or loss.
+	// Valid reports that the state is Holding, and that the holder knows of no expiry or loss.
 	Valid bool
 	// Expired reports that the lease has run out by the holder's own clock.
 	Expired bool
@@ -127,10 +127,10 @@ func (a *Acquisition) Persist(on bool) {
 	again := false
 	a.update(func(s *Status) {
 		a.persist = on && !a.options.Try
-		failed := s.Phase == Done && a.grant == nil
+		failed := s.State == Done && a.grant == nil
 		again = a.persist && failed && !s.Canceled
 		if again {
-			s.Phase = Waiting
+			s.State = Waiting
 			a.client = nil
 		}
 	})
@@ -160,7 +160,7 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	})
 
 	// goesOn notes that an attempt has failed with err, and reports whether to make another
-	// attempt. If not, it sets the phase to Done.
+	// attempt. If not, it sets the state to Done.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
 			// Some libraries wait only for a limited time, and then report that the lock is held. A
@@ -171,7 +171,7 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 				s.Err = err
 			}
 			if !again {
-				s.Phase = Done
+				s.State = Done
 			}
 		})
 		return again
@@ -188,7 +188,7 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	}
 }
 
-// attempt calls the lock's acquire once, and moves to the phase Holding if the lock is granted. If
+// attempt calls the lock's acquire once, and moves to the state Holding if the lock is granted. If
 // the generator cancels the attempt, stop is called to prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 	// earlier is the start of the first attempt, or 0 if this attempt is the first.
@@ -210,7 +210,7 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 			cancel()
 		}
 	}
-	g, err := a.thread.Do(ctx, call.Step{Op: history.OpAcquire, Lock: a.status.Lock, Options: a.options, Began: began})
+	g, err := a.thread.Do(ctx, call.Invocation{Op: history.OpAcquire, Lock: a.status.Lock, Options: a.options, Began: began})
 	if g == nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 	a.update(func(s *Status) {
 		a.grant = g
 		a.cancel = nil
-		s.Phase = Holding
+		s.State = Holding
 		s.Times = g.State().Times
 		s.Err = nil
 		s.Asked = cmp.Or(earlier, s.Asked)
@@ -239,16 +239,16 @@ func (a *Acquisition) Status() Status {
 	s := a.status
 	c := a.client
 	g := a.grant
-	s.Busy = s.Phase == Waiting || slices.ContainsFunc(a.steps, func(k call.Step) bool { return k.Op != history.OpAsk })
+	s.Busy = s.State == Waiting || slices.ContainsFunc(a.queue, func(k call.Invocation) bool { return k.Op != history.OpAsk })
 	a.mu.Unlock()
 	if c != nil && c.Crashed() {
-		s.Phase = Done
+		s.State = Done
 		s.Busy = false
 		s.Unreleased = false
 	}
 	if g != nil {
 		state := g.State()
-		s.Valid = s.Phase == Holding && state.Valid
+		s.Valid = s.State == Holding && state.Valid
 		s.Expired = state.Expired
 		s.Lost = state.Lost
 		s.Reentered = state.Reentered
@@ -311,10 +311,10 @@ func (a *Acquisition) HasDeadline() bool {
 func (a *Acquisition) Check(limit time.Duration) bool {
 	a.Call(history.OpAsk)
 	answered := func() bool {
-		done := a.Status().Phase == Done
+		done := a.Status().State == Done
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		return done || len(a.steps) == 0
+		return done || len(a.queue) == 0
 	}
 	return a.d.Until(limit, answered) && a.Valid()
 }
@@ -354,12 +354,12 @@ var errNoReturn = errors.New("the call did not return in time")
 // Otherwise it returns the error of the release, or nil if there was nothing to release.
 func (a *Acquisition) Release(limit time.Duration) error {
 	a.Cancel()
-	if !a.d.Until(limit, func() bool { return a.Status().Phase != Waiting }) {
+	if !a.d.Until(limit, func() bool { return a.Status().State != Waiting }) {
 		return errNoReturn
 	}
 	a.Call(history.OpRelease)
 	switch {
-	case !a.d.Until(limit, func() bool { return a.Status().Phase == Done }):
+	case !a.d.Until(limit, func() bool { return a.Status().State == Done }):
 		return errNoReturn
 	case !a.Granted():
 		return nil
@@ -371,35 +371,35 @@ func (a *Acquisition) Release(limit time.Duration) error {
 
 // Call asks the client to make a call on the lease, and returns at once. The op is one of
 // OpRelease, OpAsk, OpExtend, OpReenter, OpLeave, OpDowngrade, OpClose and OpRepeat of package
-// history; call.Step says what each does. OpRepeat is ignored unless Status.Unreleased is set, and
-// the other calls are ignored unless the phase is Holding.
-func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Step{Op: op}) }
+// history; call.Invocation says what each does. OpRepeat is ignored unless Status.Unreleased is set, and
+// the other calls are ignored unless the state is Holding.
+func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Invocation{Op: op}) }
 
 // ReenterShared is like Call(history.OpReenter), but the holder acquires the lock the second time
 // in shared mode.
 func (a *Acquisition) ReenterShared() {
-	a.enqueue(call.Step{Op: history.OpReenter, Options: subjects.Options{Shared: true}})
+	a.enqueue(call.Invocation{Op: history.OpReenter, Options: subjects.Options{Shared: true}})
 }
 
 // enqueue adds a call to the queue, if the call is possible in the current state. If the queue was
 // empty, enqueue starts a goroutine of the client to make the call.
-func (a *Acquisition) enqueue(k call.Step) {
+func (a *Acquisition) enqueue(k call.Invocation) {
 	a.mu.Lock()
-	n := len(a.steps)
+	n := len(a.queue)
 	s := &a.status
 	// A query is dropped if the queue ends with another query that has not begun. Otherwise queries
 	// would pile up while the client is paused.
-	asksAgain := k.Op == history.OpAsk && n >= 2 && a.steps[n-1].Op == history.OpAsk
-	made := s.Phase == Holding && !asksAgain
+	asksAgain := k.Op == history.OpAsk && n >= 2 && a.queue[n-1].Op == history.OpAsk
+	made := s.State == Holding && !asksAgain
 	if k.Op == history.OpRepeat {
 		made = s.Unreleased
 		s.Unreleased = false
 	}
 	if made {
-		a.steps = append(a.steps, k)
+		a.queue = append(a.queue, k)
 	}
 	if made && k.Op == history.OpRelease {
-		s.Phase = Releasing
+		s.State = Releasing
 	}
 	a.mu.Unlock()
 	if made && n == 0 {
@@ -412,12 +412,12 @@ func (a *Acquisition) enqueue(k call.Step) {
 func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 	for more := true; more; {
 		a.mu.Lock()
-		step := a.steps[0]
-		step.Grant = a.grant
+		next := a.queue[0]
+		next.Grant = a.grant
 		a.mu.Unlock()
 		// Let Interrupt cancel the call, unless the call is only a query.
-		if step.Op != history.OpAsk {
-			step.Began = func(cancel func()) {
+		if next.Op != history.OpAsk {
+			next.Began = func(cancel func()) {
 				a.mu.Lock()
 				defer a.mu.Unlock()
 				a.cancel = cancel
@@ -428,22 +428,22 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 		// If c is another process, then the process that held the lease has crashed, and the call
 		// is skipped.
 		if c == a.client {
-			shared, err = a.thread.Do(ctx, step)
+			shared, err = a.thread.Do(ctx, next)
 		}
 		a.update(func(s *Status) {
-			a.steps = a.steps[1:]
+			a.queue = a.queue[1:]
 			a.cancel = nil
 			a.grant = cmp.Or(shared, a.grant)
-			more = len(a.steps) > 0
-			s.returned(step, err)
+			more = len(a.queue) > 0
+			s.returned(next, err)
 		})
 	}
 }
 
-// returned updates s after the call step on the lease has returned err.
-func (s *Status) returned(step call.Step, err error) {
+// returned updates s after a call on the lease has returned err.
+func (s *Status) returned(made call.Invocation, err error) {
 	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
-	switch step.Op {
+	switch made.Op {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
@@ -456,13 +456,13 @@ func (s *Status) returned(step call.Step, err error) {
 	case history.OpDowngrade:
 		s.Shared = s.Shared || err == nil
 		if err != nil {
-			s.Phase = Done
+			s.State = Done
 		}
 	case history.OpClose:
-		s.Phase = Done
+		s.State = Done
 	case history.OpRelease:
-		times := step.Grant.State().Times
-		s.Phase = Done
+		times := made.Grant.State().Times
+		s.State = Done
 		s.Releasing, s.Released = times.Releasing, times.Released
 		s.Unreleased = unreleased
 	case history.OpRepeat:

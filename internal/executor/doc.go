@@ -5,13 +5,13 @@
 //	generator ──► Driver ──► world ──► history ──► verdict
 //
 // Begin with [Lab.Run], which plays every kind of run. It starts the clients, and calls the Play
-// function of a [Script] with a [Driver]. Through the Driver, that function makes clients call the
+// function of a [RunSpec] with a [Driver]. Through the Driver, that function makes clients call the
 // lock ([Driver.Acquire]), injects faults ([Driver.Inject]), waits ([Driver.Until]), and finally
 // collects the history ([Driver.Record]).
 //
 // # Terms
 //
-//   - A generator is the Play function of a Script. It may look at what has happened so far to
+//   - A generator is the Play function of a RunSpec. It may look at what has happened so far to
 //     choose its next action, but it decides no verdict.
 //   - A world is where the clients run: either the simulator, or the live world, which has a real
 //     server and a proxy between the server and each client. See package world.
@@ -28,7 +28,7 @@
 //     connections to a real server. Every other subject sends its requests through a lock.Store
 //     that the executor provides.
 //   - A random run has many clients, whose calls and faults are drawn from a seed. Its plan is the
-//     list of those faults. A sweep is a series of random runs with different seeds.
+//     list of those faults. A campaign is a series of random runs with different seeds.
 //   - In a probe, the victim is client 0, at which the fault is aimed. The contender is client 1,
 //     which competes with the victim for the lock.
 //   - A fault fires when it begins to have an effect. A fault that waits for a certain request is

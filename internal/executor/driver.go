@@ -23,12 +23,12 @@ import (
 
 // A Driver is what a generator uses to act on a run: to start calls of the clients, to inject
 // faults, to wait, and to look at the requests that the clients have sent. Lab.Run creates one
-// Driver for each script.
+// Driver for each run.
 //
 // A Driver is safe for concurrent use by the goroutines that its Go method starts. All its times
 // are true times, which no clock fault affects.
 type Driver struct {
-	// The stage has the world and the clients, which may outlive the script.
+	// The stage has the world and the clients, which may outlive the run.
 	*stage
 	subject  subjects.Subject
 	scenario scenario.Scenario
@@ -36,7 +36,7 @@ type Driver struct {
 	rt lock.Runtime
 	// ctx ends when the run ends.
 	ctx context.Context
-	// names counts the lock names that NewLock has returned. Scripts on one server share the
+	// names counts the lock names that NewLock has returned. Runs on one server share the
 	// counter.
 	names *atomic.Int64
 
@@ -48,7 +48,7 @@ type Driver struct {
 	healed time.Duration
 }
 
-// World returns the world in which the script is played.
+// World returns the world in which the run is played.
 func (d *Driver) World() world.World { return d.world }
 
 // Server returns the name and version of the server.
@@ -141,7 +141,7 @@ func (d *Driver) Notify() { d.changed.notify() }
 // Note adds an event to the history; see call.Run.Note.
 func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 
-// NewLock returns a lock name that no script has used on the server. All names have the same
+// NewLock returns a lock name that no run has used on the server. All names have the same
 // length, so that no name is a prefix of another.
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
@@ -186,7 +186,7 @@ func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
 	})
 }
 
-// Abandon keeps the Lab from reusing the clients for a later script. A generator calls it when it
+// Abandon keeps the Lab from reusing the clients for a later run. A generator calls it when it
 // stops early, because the clients may then still have calls in progress.
 func (d *Driver) Abandon() { d.abandoned.Store(true) }
 

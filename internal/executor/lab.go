@@ -18,48 +18,48 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// A Lab plays scripts. Starting a server or a client process is slow, so a Lab keeps the server
-// open between scripts, and can keep clients for reuse as well. Scripts may run concurrently, or
+// A Lab plays runs. Starting a server or a client process is slow, so a Lab keeps the server
+// open between runs, and can keep clients for reuse as well. Runs may be played concurrently, or
 // reuse each other's clients, only if their subjects and scenarios differ in nothing but the probe.
 //
-// The caller must call Close when it has no more scripts to run.
+// The caller must call Close when it has no more runs to play.
 type Lab struct {
 	// Backends are the backends that the Lab can open. They must include the backend of each
-	// script, except for the simulator, which is always available.
+	// run, except for the simulator, which is always available.
 	Backends []backend.Kind
 	// StuckAfter is how long, in real time, a simulated goroutine may run without yielding before
 	// the run fails with sim.ErrStuck. Zero means the default of sim.Config.
 	StuckAfter time.Duration
 
-	// names counts the lock names that live scripts have used; see Driver.NewLock.
+	// names counts the lock names that live runs have used; see Driver.NewLock.
 	names atomic.Int64
 	// memory is the result of Memory, in bytes.
 	memory atomic.Uint64
-	// using is held while a live script runs. A script whose fault hits the server holds it
-	// exclusively, because that fault would disturb every other script. Other scripts share it.
+	// using is held during a live run. A run whose fault hits the server holds it
+	// exclusively, because that fault would disturb every other run. Other runs share it.
 	using sync.RWMutex
 
-	// opening is held while a script checks which server is open, and opens another if necessary.
+	// opening is held while a run checks which server is open, and opens another if necessary.
 	opening sync.Mutex
 	// server is the open server, or nil.
 	server *world.Server
 	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// starts is a semaphore that limits how many scripts start their clients at the same time,
+	// starts is a semaphore that limits how many runs start their clients at the same time,
 	// because starting a process takes much CPU time.
 	starts chan struct{}
 
 	// mu guards idle.
 	mu sync.Mutex
-	// idle has the stages whose clients are still running and can serve another script.
+	// idle has the stages whose clients are still running and can serve another run.
 	idle []*stage
 }
 
 // maxStarts is the capacity of Lab.starts. It is more than 1 so that one client that hangs while it
-// starts does not hold up all other scripts.
+// starts does not hold up all other runs.
 const maxStarts = 2
 
-// A labKey has the settings that affect how a server is opened. Scripts with equal keys can use the
+// A labKey has the settings that affect how a server is opened. Runs with equal keys can use the
 // same open server.
 type labKey struct {
 	backend     string            // the name of the backend
@@ -68,9 +68,9 @@ type labKey struct {
 	ttl         scenario.Duration // the ttl of the scenario, or 0 if the server does not depend on it
 }
 
-// A Script is what Lab.Run plays: a generator, and a description of the clients and the world that
+// A RunSpec is what Lab.Run plays: a generator, and a description of the clients and the world that
 // the generator needs.
-type Script struct {
+type RunSpec struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
 	// Scenario gives the backend, the number of clients, the lease settings, and the faults that
@@ -92,10 +92,10 @@ type Script struct {
 	Boot func(world.Machine) (world.Client, error)
 	// Fault is the fault that a probe is going to inject, or zero. The Lab does not inject it, but
 	// prepares for it. For example, a victim that will be paused needs a process to itself, and a
-	// script that stops the server must run alone.
+	// run that stops the server must have the server to itself.
 	Fault fault.Fault
-	// KeepsVictim allows the victim, client 0, to be reused among the scripts that set this field.
-	// Such a script must leave the victim undisturbed. Every other script gets a new victim.
+	// KeepsVictim allows the victim, client 0, to be reused among the runs that set this field.
+	// Such a run must leave the victim undisturbed. Every other run gets a new victim.
 	KeepsVictim bool
 	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
@@ -105,28 +105,28 @@ type Script struct {
 	Play func(*Driver) error
 }
 
-// A Placement says in which processes the clients of a live script run. With every placement,
-// client 0 is a new client, unless Script.KeepsVictim is set.
+// A Placement says which processes the clients of a live run get. With every placement,
+// client 0 is a new client, unless RunSpec.KeepsVictim is set.
 type Placement int
 
 // The placements, from the most to the least expensive.
 const (
 	// Fresh gives each client a new process.
 	Fresh Placement = iota
-	// Reused gives client 0 a new process, but the other clients may have served earlier scripts.
+	// Reused gives client 0 a new process, but the other clients may have served earlier runs.
 	Reused
-	// Shared is like Reused, but clients of different scripts that have the same index run in one
+	// Shared is like Reused, but clients of different runs that have the same index run in one
 	// process. The subject must be a program that declares protocol.CanHostMany.
 	Shared
 )
 
 // Run starts the clients of s in the simulator or against a real server, as the scenario's backend
-// demands, and calls s.Play. Afterwards it stops the clients, or keeps them for another script.
+// demands, and calls s.Play. Afterwards it stops the clients, or keeps them for another run.
 //
 // If ctx ends, the Driver's waits return at once, and Run returns the cause of ctx as soon as Play
 // has returned. If the lock does not work even without faults, the error wraps ErrSetup. If s.Fault
 // cannot be injected, the error wraps errors.ErrUnsupported.
-func (lab *Lab) Run(ctx context.Context, s Script) (err error) {
+func (lab *Lab) Run(ctx context.Context, s RunSpec) (err error) {
 	if err := s.Scenario.ValidateFor(s.Subject); err != nil {
 		return err
 	}
@@ -143,8 +143,8 @@ func (lab *Lab) Run(ctx context.Context, s Script) (err error) {
 }
 
 // runSim plays s in a new simulated world. Lock names are counted from 1 in each such world, so
-// that a script can be repeated exactly, whatever the Lab has run before.
-func (lab *Lab) runSim(ctx context.Context, s Script) error {
+// that a run can be repeated exactly, whatever the Lab has run before.
+func (lab *Lab) runSim(ctx context.Context, s RunSpec) error {
 	s.Scenario.World = cmp.Or(s.Scenario.World, &scenario.Variant{Watch: true, ConflictReturnsCurrent: true})
 	st, err := newStage(s, func(c world.Config) (world.World, error) { return world.NewSim(c, lab.StuckAfter) })
 	if err != nil {
@@ -154,7 +154,7 @@ func (lab *Lab) runSim(ctx context.Context, s Script) error {
 }
 
 // runLive waits until s may use the open server, and plays s against it.
-func (lab *Lab) runLive(ctx context.Context, s Script) error {
+func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 	disturbsServer := s.Fault.Target == fault.Store
 	using := lab.using.RLocker()
 	if disturbsServer {
@@ -185,7 +185,7 @@ func (lab *Lab) runLive(ctx context.Context, s Script) error {
 
 // liveStage returns an idle stage that suits s, or else a new stage. If s is a probe, liveStage
 // also prepares the victim for the probe's fault.
-func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) {
+func (lab *Lab) liveStage(ctx context.Context, s RunSpec) (st *stage, err error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -200,7 +200,7 @@ func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) 
 	}
 	l := st.world.(*world.Live)
 	if !s.KeepsVictim {
-		// Stop any old victim. The world starts a new one when the script begins.
+		// Stop any old victim. The world starts a new one when the run begins.
 		l.ParkVictim()
 	}
 	if err := l.PlaceVictim(s.Scenario.Probe.Name(), s.Fault); err != nil {
@@ -209,13 +209,13 @@ func (lab *Lab) liveStage(ctx context.Context, s Script) (st *stage, err error) 
 	return st, nil
 }
 
-// putAway disposes of the stage on which s was played. It keeps the stage for another script if the
+// putAway disposes of the stage on which s was played. It keeps the stage for another run if the
 // stage is reusable and the placement allows reuse. Otherwise it stops the clients.
-func (lab *Lab) putAway(st *stage, s Script, reusable bool) error {
+func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop because a call of the lock hangs. A script with a warm-up
+			// A client could not stop because a call of the lock hangs. A run with a warm-up
 			// waits for its calls, so it has already seen the hang and dealt with it.
 			return nil
 		}
@@ -224,8 +224,8 @@ func (lab *Lab) putAway(st *stage, s Script, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Warm up the victim before the next script, even if the victim is kept. A warm-up occupies a
-	// place in lab.starts, so it holds back further scripts while the host is busy.
+	// Warm up the victim before the next run, even if the victim is kept. A warm-up occupies a
+	// place in lab.starts, so it holds back further runs while the host is busy.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -249,7 +249,7 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 
 // open makes sure that lab.server suits s. If the open server was opened with other settings, open
 // closes it and opens a new one.
-func (lab *Lab) open(ctx context.Context, s Script) (err error) {
+func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	lab.opening.Lock()
 	defer lab.opening.Unlock()
 	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer, expiresKeys: s.Subject.BucketTTL}
@@ -268,12 +268,12 @@ func (lab *Lab) open(ctx context.Context, s Script) (err error) {
 	return redact.FromProcess().Error(err)
 }
 
-// Memory returns how many bytes the process of client 0 used after its warm-up, in the first script
-// in which that could be measured. Callers use it to decide how many scripts to run at once. It is
+// Memory returns how many bytes the process of client 0 used after its warm-up, in the first run
+// in which that could be measured. Callers use it to decide how many runs to play at once. It is
 // 0 before then, and if clients have no processes of their own.
 func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
-// StopIdle stops the clients that were kept for reuse and are not running a script.
+// StopIdle stops the clients that were kept for reuse and take part in no run.
 func (lab *Lab) StopIdle() {
 	lab.mu.Lock()
 	idle := lab.idle
@@ -281,7 +281,7 @@ func (lab *Lab) StopIdle() {
 	lab.mu.Unlock()
 	var all sync.WaitGroup
 	for _, st := range idle {
-		// The error is ignored, because the scripts that used these clients have already reported
+		// The error is ignored, because the runs that used these clients have already reported
 		// their own failures.
 		all.Go(func() { _ = st.world.Close() })
 	}

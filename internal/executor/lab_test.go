@@ -30,7 +30,7 @@ func inBothWorlds(t *testing.T, test func(*testing.T, runFunc)) {
 		test(t, func(ctx context.Context, plan fault.Plan, play func(*executor.Driver) error) error {
 			lab := executor.Lab{Backends: []backend.Kind{backend.Memory()}}
 			s := scenario.Scenario{Backend: name, Clients: 2, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(3 * time.Second), Plan: plan}
-			return errors.Join(lab.Run(ctx, executor.Script{Subject: reference.Subject(), Scenario: s.WithDefaults(), Play: play}), lab.Close())
+			return errors.Join(lab.Run(ctx, executor.RunSpec{Subject: reference.Subject(), Scenario: s.WithDefaults(), Play: play}), lab.Close())
 		})
 	}
 	t.Run("simulated", func(t *testing.T) { on(t, scenario.BackendSim) })
@@ -111,7 +111,7 @@ func TestInterruptEndsWaits(t *testing.T) {
 func TestLabReopensBackendForExpiry(t *testing.T) {
 	lab := executor.Lab{Backends: []backend.Kind{backend.Memory()}}
 	defer lab.Close()
-	s := executor.Script{Subject: reference.Subject(), Scenario: scenario.Scenario{Backend: "memory"}.WithDefaults()}
+	s := executor.RunSpec{Subject: reference.Subject(), Scenario: scenario.Scenario{Backend: "memory"}.WithDefaults()}
 	s.Play = func(*executor.Driver) error { return nil }
 	if err := lab.Run(t.Context(), s); err != nil {
 		t.Fatal(err)

@@ -59,7 +59,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	}
 	if d.scenario.Kind.IsProbe() {
 		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
-		// The world's own count would include the warm-up and earlier scripts.
+		// The world's own count would include the warm-up and earlier runs.
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	}

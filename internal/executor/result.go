@@ -18,7 +18,7 @@ import (
 type Result struct {
 	Scenario scenario.Scenario
 	// Seeded reports that "locksim run" can reproduce the scenario from its seed and flags alone.
-	// It is false if the scenario was shrunk or edited. To save time, a simulated sweep works this
+	// It is false if the scenario was shrunk or edited. To save time, a simulated campaign works this
 	// out only for the runs that did not pass.
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
@@ -70,7 +70,7 @@ type Result struct {
 }
 
 // Counters say how much work was done and how long it took, either in one run or in all the runs of
-// a sweep.
+// a campaign.
 type Counters struct {
 	// StoreOps is the number of operations that the clients sent to the store.
 	StoreOps int64
@@ -89,7 +89,7 @@ type Counters struct {
 	Wall time.Duration
 	// CPUTime is the CPU time that the whole process used, including the garbage collector. If the
 	// system does not report CPU time, it is Wall times the number of cores used. It is 0 for a
-	// live run, which mostly waits, and for an individual run within a sweep.
+	// live run, which mostly waits, and for an individual run within a campaign.
 	CPUTime time.Duration `json:"CoreTime"`
 }
 

@@ -54,8 +54,8 @@ func (n *notifier) signal(ctx context.Context) context.Context {
 // client does the same to the Task. Its context ends when the client's process ends.
 type Task func(context.Context, *call.Client)
 
-// A stage is a world with its clients. Scripts are played on it one after another, which lets a Lab
-// reuse live clients. A simulated stage plays only one script.
+// A stage is a world with its clients. Runs are played on it one after another, which lets a Lab
+// reuse live clients. A simulated stage plays only one run.
 type stage struct {
 	world world.World
 	// calls records the calls of all clients in one history.
@@ -65,7 +65,7 @@ type stage struct {
 	// shared reports that the clients share their processes with the clients of other stages; see
 	// Shared.
 	shared bool
-	// cold lists the clients that need a warm-up before the next script.
+	// cold lists the clients that need a warm-up before the next run.
 	cold []int
 	// abandoned is set by Driver.Abandon. The stage is then not reused.
 	abandoned atomic.Bool
@@ -76,9 +76,9 @@ type stage struct {
 	clients []clientState
 }
 
-// newStage returns a stage for the script s. It calls create to make the world. The clients do not
-// start until play is called.
-func newStage(s Script, create func(world.Config) (world.World, error)) (st *stage, err error) {
+// newStage returns a stage for the run that s describes. It calls create to make the world. The
+// clients do not start until play is called.
+func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *stage, err error) {
 	st = &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
 	c := world.Config{
 		Subject:  s.Subject,
@@ -104,21 +104,21 @@ func newStage(s Script, create func(world.Config) (world.World, error)) (st *sta
 	return st, nil
 }
 
-// play starts the clients that are not running, warms them up unless the script is Cold, and runs
-// the script's generator. It calls ready after the warm-up, even if the warm-up has failed. names
+// play starts the clients that are not running, warms them up unless spec.Cold is set, and runs
+// the generator. It calls ready after the warm-up, even if the warm-up has failed. names
 // is the counter from which Driver.NewLock makes lock names.
-func (s *stage) play(ctx context.Context, script Script, names *atomic.Int64, ready func()) error {
-	d := &Driver{stage: s, subject: script.Subject, scenario: script.Scenario, names: names, ctx: ctx}
+func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
+	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error
 	err := s.world.Run(ctx, func(ctx context.Context, rt lock.Runtime) {
 		d.ctx = ctx
 		d.rt = rt
-		if !script.Cold {
+		if !spec.Cold {
 			played = d.WarmUp(0, s.cold...)
 		}
 		ready()
 		if played == nil {
-			played = script.Play(d)
+			played = spec.Play(d)
 		}
 	})
 	if err != nil {
@@ -151,7 +151,7 @@ type process struct {
 }
 
 // boot opens the subject's lock on a machine that has just started. It is the default for
-// Script.Boot.
+// RunSpec.Boot.
 func (s *stage) boot(m world.Machine) (world.Client, error) {
 	c, err := s.calls.Start(m)
 	return &process{Client: c, stage: s}, err

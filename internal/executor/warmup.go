@@ -1,8 +1,8 @@
 package executor
 
 // This file has the warm-up, in which each new client acquires and releases a lock once before a
-// script begins. That acquire and release are called the client's first turn. The warm-up keeps the
-// cost of starting and connecting out of the script, and finds locks that do not work at all.
+// run begins. That acquire and release are called the client's first turn. The warm-up keeps the
+// cost of starting and connecting out of the run, and finds locks that do not work at all.
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ var ErrSetup = errors.New("set-up error")
 // ErrBypassed means that a client was granted the lock without sending requests through its proxy.
 // Network faults are injected at the proxy, so none of them would reach the lock.
 var ErrBypassed = errors.New("the lock is granted without the client's proxy, so no fault reaches it; " +
-	"connect only to the server address that the harness gives, or use the backend none")
+	"connect only to the server address that Lockproof gives, or use the backend none")
 
 // warmUpTime is how long a client may take to be granted its first lock, including the time to
 // start its process.
@@ -80,7 +80,7 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 			continue
 		}
 		switch err := a.Release(limit); {
-		// A lease that is lost in every attempt is no set-up error. The script goes ahead, and its
+		// A lease that is lost in every attempt is no set-up error. The run goes ahead, and its
 		// history will show what harm the loss does.
 		case err == nil, disturbed, attempt == attempts && errors.Is(err, lock.ErrLost):
 			return nil
@@ -104,7 +104,7 @@ func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	// The error is ignored, because the try below will show whether the client hangs.
 	_ = a.Release(limits.StartupTime)
 	try := d.Start(a.status.Client, d.NewLock(), subjects.Options{Try: true})
-	d.Until(limits.StartupTime, func() bool { return try.Status().Phase != Waiting })
+	d.Until(limits.StartupTime, func() bool { return try.Status().State != Waiting })
 	tryErr := try.Err()
 	works = try.Granted() && try.Release(limits.StartupTime) == nil
 	// Prefer an error that says more than that the lock is held.

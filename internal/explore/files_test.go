@@ -107,7 +107,7 @@ func TestFileCallsOfProbesAreApart(t *testing.T) {
 	lab := &executor.Lab{Backends: []backend.Kind{backend.None()}}
 	defer lab.Close()
 	dirs, booted := map[string]bool{}, errors.New("booted")
-	s := executor.Script{Subject: fileLock(t, "pid link"), Scenario: scenario.Scenario{Subject: "exec:test", Backend: "none"}.WithDefaults(), Cold: true}
+	s := executor.RunSpec{Subject: fileLock(t, "pid link"), Scenario: scenario.Scenario{Subject: "exec:test", Backend: "none"}.WithDefaults(), Cold: true}
 	s.Scenario.Processes = true
 	s.Play = func(*executor.Driver) error { return nil }
 	s.Boot = func(m world.Machine) (world.Client, error) {

@@ -58,7 +58,7 @@ func (e *engine) planContinuations(all bool) {
 			continue
 		}
 		lost := slices.ContainsFunc(x.result().Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
-		o := outcome{disturbanceOf(p.Fault, p.Reaction), *s, lost && s.Victim.Phase == script.PhaseUnreleased}
+		o := outcome{disturbanceOf(p.Fault, p.Reaction), *s, lost && s.Victim.State == script.LeaseUnreleased}
 		if e.covered[o] && !all {
 			continue
 		}

@@ -85,7 +85,7 @@ var errNoServer = errors.New("the backend has no server")
 // trySharing returns nil if the clients of a program can share processes: each must still use its own proxy after the
 // next one has connected. The error wraps executor.ErrSetup only if not even the first clients start.
 func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
-	first := executor.Script{Subject: l.subject, Scenario: s, Placement: executor.Shared}
+	first := executor.RunSpec{Subject: l.subject, Scenario: s, Placement: executor.Shared}
 	second, hasServer, started := first, false, false
 	second.Play = func(*executor.Driver) error { return nil }
 	first.Play = func(d *executor.Driver) error {

@@ -190,8 +190,8 @@ func undecidedRun(seed uint64) *executor.Result {
 	return r
 }
 
-// sweep returns a summary of 300 seeds with the given failures.
-func sweep(failed ...*executor.Result) *search.Summary {
+// campaign returns a summary of 300 seeds with the given failures.
+func campaign(failed ...*executor.Result) *search.Summary {
 	s := &search.Summary{Base: testScenario(nil), Seeds: 300, Requested: 300, Verdict: verdict.OK, Properties: passing().Verdict.Properties,
 		Counters:     executor.Counters{StoreOps: 1_234_567, Events: 9_876_543, Indefinite: 4_321, Virtual: 15 * time.Hour, Wall: 2500 * time.Millisecond, CPUTime: 4800 * time.Millisecond},
 		HashOfHashes: 0xdeadbeef}
@@ -224,20 +224,20 @@ func measured() linearizability.Coverage {
 }
 
 func sampleSections() map[string][]Section {
-	failed := sweep(violating())
+	failed := campaign(violating())
 	failed.Coverage = measured()
 	failed.Latencies = search.LatenciesOf(&failed.Coverage)
-	good := sweep()
+	good := campaign()
 	good.Coverage = measured()
 	good.Latencies = search.LatenciesOf(&good.Coverage)
-	vacuous := sweep()
+	vacuous := campaign()
 	vacuous.Verdict, vacuous.Vacuous = verdict.Unknown, "no lock was taken over in 300 runs"
 	live := passing()
 	live.Coverage = measured()
-	undecided := sweep()
+	undecided := campaign()
 	undecided.Verdict, undecided.UndecidedCount, undecided.Undecided = verdict.Unknown, 2, []*executor.Result{undecidedRun(58)}
 	undecided.Properties = undecided.Undecided[0].Verdict.Properties
-	interrupted := sweep()
+	interrupted := campaign()
 	interrupted.Verdict, interrupted.Interrupted, interrupted.Requested = verdict.Unknown, true, 100_000
 	return map[string][]Section{
 		"violation": {{Summary: failed, Folder: written("runs/reference 42", ".")}},

@@ -33,33 +33,33 @@ func outcomes() map[string]struct {
 	whole.Coverage = measured()
 	cutFailed := violating()
 	cutFailed.Interrupted = true
-	failedSweep := sweep(violating())
-	failedSweep.Interrupted, failedSweep.Requested = true, 1000
+	failedCampaign := campaign(violating())
+	failedCampaign.Interrupted, failedCampaign.Requested = true, 1000
 	none := &search.Summary{Base: testScenario(nil), Requested: 300, Interrupted: true}
 	full := []string{"--junit /dev/full: no space left on device"}
 	missing := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: errors.New("connection refused")}}
 	stopped := Section{NotRun: &NotRun{Subject: "reference", Backend: "nats", Err: context.Canceled, Interrupted: true}}
-	ok, violation := Section{Summary: sweep()}, Section{Summary: sweep(violating())}
+	ok, violation := Section{Summary: campaign()}, Section{Summary: campaign(violating())}
 	return map[string]ending{
-		"ok":                                  {p["default"], nil, ExitOK, verdict.OK},
-		"one run":                             {[]Section{{Summary: search.Summarize(whole)}}, nil, ExitOK, verdict.OK},
-		"violation":                           {p["violation"], nil, ExitViolation, verdict.Violation},
-		"violation beside ok":                 {[]Section{ok, {Result: violating()}}, nil, ExitViolation, verdict.Violation},
-		"undecided":                           {p["undecided"], nil, ExitUnknown, verdict.Unknown},
-		"vacuous":                             {p["vacuous"], nil, ExitUnknown, verdict.Unknown},
-		"an interrupted sweep":                {p["interrupted"][:1], nil, ExitUnknown, verdict.Unknown},
-		"a sweep interrupted at once":         {[]Section{{Summary: none}}, nil, ExitUnknown, verdict.Unknown},
-		"an interrupted sweep with a failure": {[]Section{{Summary: failedSweep}}, nil, ExitViolation, verdict.Violation},
-		"an interrupted run":                  {[]Section{{Result: cut}}, nil, ExitUnknown, verdict.Unknown},
-		"an interrupted run with a failure":   {[]Section{{Result: cutFailed}}, nil, ExitViolation, verdict.Violation},
-		"the second section was interrupted":  {[]Section{ok, stopped}, nil, ExitUnknown, verdict.Unknown},
-		"the second section could not be run": {[]Section{ok, missing}, nil, ExitCannotRun, verdict.Unknown},
-		"not run, after a violation":          {[]Section{violation, missing}, nil, ExitViolation, verdict.Violation},
-		"ok, and an output failed":            {[]Section{ok}, full, ExitCannotRun, verdict.OK},
-		"unknown, and an output failed":       {p["vacuous"], full, ExitCannotRun, verdict.Unknown},
-		"violation, and an output failed":     {[]Section{violation}, full, ExitViolation, verdict.Violation},
-		"replay mismatch":                     {[]Section{{Summary: search.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
-		"replay mismatch with a violation":    {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
+		"ok":                                     {p["default"], nil, ExitOK, verdict.OK},
+		"one run":                                {[]Section{{Summary: search.Summarize(whole)}}, nil, ExitOK, verdict.OK},
+		"violation":                              {p["violation"], nil, ExitViolation, verdict.Violation},
+		"violation beside ok":                    {[]Section{ok, {Result: violating()}}, nil, ExitViolation, verdict.Violation},
+		"undecided":                              {p["undecided"], nil, ExitUnknown, verdict.Unknown},
+		"vacuous":                                {p["vacuous"], nil, ExitUnknown, verdict.Unknown},
+		"an interrupted campaign":                {p["interrupted"][:1], nil, ExitUnknown, verdict.Unknown},
+		"a campaign interrupted at once":         {[]Section{{Summary: none}}, nil, ExitUnknown, verdict.Unknown},
+		"an interrupted campaign with a failure": {[]Section{{Summary: failedCampaign}}, nil, ExitViolation, verdict.Violation},
+		"an interrupted run":                     {[]Section{{Result: cut}}, nil, ExitUnknown, verdict.Unknown},
+		"an interrupted run with a failure":      {[]Section{{Result: cutFailed}}, nil, ExitViolation, verdict.Violation},
+		"the second section was interrupted":     {[]Section{ok, stopped}, nil, ExitUnknown, verdict.Unknown},
+		"the second section could not be run":    {[]Section{ok, missing}, nil, ExitCannotRun, verdict.Unknown},
+		"not run, after a violation":             {[]Section{violation, missing}, nil, ExitViolation, verdict.Violation},
+		"ok, and an output failed":               {[]Section{ok}, full, ExitCannotRun, verdict.OK},
+		"unknown, and an output failed":          {p["vacuous"], full, ExitCannotRun, verdict.Unknown},
+		"violation, and an output failed":        {[]Section{violation}, full, ExitViolation, verdict.Violation},
+		"replay mismatch":                        {[]Section{{Summary: search.Summarize(whole), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
+		"replay mismatch with a violation":       {[]Section{{Result: violating(), Mismatch: "line 3"}}, nil, ExitUnknown, verdict.Unknown},
 	}
 }
 

@@ -23,9 +23,9 @@ func summarized(t *testing.T, p Section) string {
 	return b.String()
 }
 
-// everyProperty returns a sweep in which all properties have the verdict.
+// everyProperty returns a campaign in which all properties have the verdict.
 func everyProperty(verdict verdict.Status) *search.Summary {
-	s := sweep()
+	s := campaign()
 	s.Properties = linearizability.Check(context.Background(), history.Params{TTL: 10 * time.Second}, nil).Properties
 	for i := range s.Properties {
 		s.Properties[i].Verdict = verdict
@@ -61,7 +61,7 @@ func TestSummaryExplainsReplayedRun(t *testing.T) {
 	first, worst := violating(), violating()
 	worst.Scenario.Seed = 43
 	worst.Verdict.Properties[0].Detail = "the worst overlap"
-	s := sweep(first, worst)
+	s := campaign(first, worst)
 	s.Properties = worst.Verdict.Properties
 	got := summarized(t, Section{Summary: s, Folder: written("runs/a", ".")})
 	for _, want := range []string{"c0 held", "seed 42; seen in 2 of 300 runs", "replay: locksim replay runs/a\n"} {
@@ -76,7 +76,7 @@ func TestSummaryExplainsReplayedRun(t *testing.T) {
 
 func TestSummaryWarnsOfOverload(t *testing.T) {
 	for stalled, want := range map[time.Duration]bool{0: false, 5 * time.Second: false, 6 * time.Second: true} {
-		one, many := passing(), sweep()
+		one, many := passing(), campaign()
 		one.Counters = executor.Counters{Virtual: 10 * time.Second, Stalled: stalled}
 		many.Counters = one.Counters
 		for _, p := range []Section{{Result: one}, {Summary: many}} {
@@ -101,7 +101,7 @@ func TestEachMechanismIsAFinding(t *testing.T) {
 	original, small := violating(), violating()
 	original.Scenario.Seed = 7
 	small.Scenario.Plan, small.Scenario.ShrunkFrom, small.Seeded, small.Cause = nil, &original.Scenario.Seed, false, "it expired"
-	s := sweep(violating(), violating(), violating())
+	s := campaign(violating(), violating(), violating())
 	s.Mechanisms = []search.Mechanism{{Seeds: 1, Run: violating()}, {Seeds: 2, Run: original, Shrunk: small}}
 	got := summarized(t, Section{Summary: s})
 	for _, want := range []string{"seed 42; seen in 1 of", "2. mutual-exclusion: it expired", "0 faults; seen in 2 of", "--seed 7\n"} {

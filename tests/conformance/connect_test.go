@@ -135,7 +135,7 @@ func TestConnectOpenWaitsForSlowHandshake(t *testing.T) {
 	}
 }
 
-func openKind(t *testing.T, k connect.Kind, o connect.Options) lock.Store {
+func openKind(t *testing.T, k connect.Backend, o connect.Options) lock.Store {
 	t.Helper()
 	o.Logger = slog.New(slog.DiscardHandler)
 	store, closeStore, err := k.Open(t.Context(), o)

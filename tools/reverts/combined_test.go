@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// breakages are bugs where features meet, which a sweep of reference/combined must find. Files are
+// breakages are bugs where features meet, which a campaign of reference/combined must find. Files are
 // relative to lock/, and the replacement is as in edits.
 var breakages = []struct{ name, faults, property, file, old, replacement string }{
 	{"observations-forgotten", "all", verdict.Progress,
@@ -90,7 +90,7 @@ func TestCombinedFindsBreakages(t *testing.T) {
 	}
 }
 
-// firstViolation sweeps reference/combined until a run violates the property, and describes that.
+// firstViolation runs seeds of reference/combined until a run violates the property, and describes that.
 func firstViolation(t *testing.T, faults, property string) string {
 	kinds, err := sim.ParseEffects(faults)
 	if err != nil {

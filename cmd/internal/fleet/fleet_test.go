@@ -57,8 +57,8 @@ func connect(t *testing.T) *natsgo.Conn {
 	return conn
 }
 
-// shortSweep returns a sweep of short runs.
-func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
+// shortCampaign returns a sweep of short runs.
+func shortCampaign(t *testing.T, subject string, seeds int) search.Campaign {
 	t.Helper()
 	lock, err := registry.Find(subject)
 	if err != nil {
@@ -68,11 +68,11 @@ func shortSweep(t *testing.T, subject string, seeds int) search.Sweep {
 	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: kinds, Duration: scenario.Duration(10 * time.Second)}
 	base = base.WithDefaults()
 	base.Workload.Crowd, base.Workload.Uneven = 0, 0 // they take long to simulate, and do not matter to the queue
-	return search.Sweep{Subject: lock, Base: base, First: 1, Seeds: seeds}
+	return search.Campaign{Subject: lock, Base: base, First: 1, Seeds: seeds}
 }
 
 // startSweep starts a sweep with ranges of four seeds.
-func startSweep(t *testing.T, conn *natsgo.Conn, run search.Sweep, cfg Config) *Sweep {
+func startSweep(t *testing.T, conn *natsgo.Conn, run search.Campaign, cfg Config) *Sweep {
 	t.Helper()
 	cfg.WorkerTimeout = testWorkerTimeout
 	if cfg.MaxRunBytes == 0 {
@@ -85,7 +85,7 @@ func startSweep(t *testing.T, conn *natsgo.Conn, run search.Sweep, cfg Config) *
 	return s
 }
 
-func testBuild(t *testing.T, run search.Sweep) Build {
+func testBuild(t *testing.T, run search.Campaign) Build {
 	t.Helper()
 	b, err := NewBuild(t.Context(), run, "v1", "binary")
 	if err != nil {
@@ -94,14 +94,14 @@ func testBuild(t *testing.T, run search.Sweep) Build {
 	return b
 }
 
-func seedWorker(t *testing.T, s *Sweep, name string, run search.Sweep) *Worker {
+func seedWorker(t *testing.T, s *Sweep, name string, run search.Campaign) *Worker {
 	w := &Worker{Sweep: s, Name: name, Log: func(line string) { t.Log(line) }}
 	w.RunSeeds(run)
 	return w
 }
 
 // startWorker runs a worker until the sweep is over.
-func startWorker(t *testing.T, s *Sweep, run search.Sweep) <-chan error {
+func startWorker(t *testing.T, s *Sweep, run search.Campaign) <-chan error {
 	t.Helper()
 	w := seedWorker(t, s, "worker", run)
 	build := testBuild(t, run)
@@ -111,7 +111,7 @@ func startWorker(t *testing.T, s *Sweep, run search.Sweep) <-chan error {
 }
 
 // wantComplete checks that the merged shards cover each seed of the sweep exactly once.
-func wantComplete(t *testing.T, run search.Sweep, merged *search.ShardResult) {
+func wantComplete(t *testing.T, run search.Campaign, merged *search.ShardResult) {
 	t.Helper()
 	want, err := run.Run(t.Context())
 	if err != nil {
@@ -127,7 +127,7 @@ func wantComplete(t *testing.T, run search.Sweep, merged *search.ShardResult) {
 }
 
 func TestDuplicateResultCountsOnce(t *testing.T) {
-	run := shortSweep(t, reference.Name, 10)
+	run := shortCampaign(t, reference.Name, 10)
 	s := startSweep(t, connect(t), run, Config{})
 	early := seedWorker(t, s, "early", run)
 	r, err := early.Run(t.Context(), []byte("1"), nil)
@@ -148,7 +148,7 @@ func TestDuplicateResultCountsOnce(t *testing.T) {
 }
 
 func TestHashMismatchAbortsSweep(t *testing.T) {
-	run := shortSweep(t, reference.Name, 8)
+	run := shortCampaign(t, reference.Name, 8)
 	s := startSweep(t, connect(t), run, Config{})
 	w := seedWorker(t, s, "first", run)
 	r, err := w.Run(t.Context(), []byte("1"), nil)
@@ -179,7 +179,7 @@ func TestHashMismatchAbortsSweep(t *testing.T) {
 }
 
 func TestIncompatibleBuildIsRejected(t *testing.T) {
-	conn, run := connect(t), shortSweep(t, reference.Name, 8)
+	conn, run := connect(t), shortCampaign(t, reference.Name, 8)
 	s := startSweep(t, conn, run, Config{})
 	same := testBuild(t, run)
 	for build, want := range map[Build]string{
@@ -237,7 +237,7 @@ func TestIncompatibleSchemaIsRejectedButRemovable(t *testing.T) {
 }
 
 func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
-	run := shortSweep(t, "takeover-blind", 12)
+	run := shortCampaign(t, "takeover-blind", 12)
 	run.Base.Duration = scenario.Duration(time.Minute)
 	s := startSweep(t, connect(t), run, Config{MaxRunBytes: 100 << 10})
 	done := startWorker(t, s, run)
@@ -261,7 +261,7 @@ func TestFullObjectStoreDropsOnlyRunFolders(t *testing.T) {
 }
 
 func TestQueueIsRefilledAfterMessageLoss(t *testing.T) {
-	run := shortSweep(t, reference.Name, 12)
+	run := shortCampaign(t, reference.Name, 12)
 	s := startSweep(t, connect(t), run, Config{})
 	queue, err := s.consumer(t.Context())
 	if err != nil {
@@ -283,7 +283,7 @@ func TestQueueIsRefilledAfterMessageLoss(t *testing.T) {
 }
 
 func TestMaxDeliveriesAbortsSweep(t *testing.T) {
-	run := shortSweep(t, reference.Name, 4)
+	run := shortCampaign(t, reference.Name, 4)
 	s := startSweep(t, connect(t), run, Config{})
 	queue, err := s.js.Consumer(t.Context(), queuePrefix+s.Name, consumerName)
 	if err != nil {
@@ -309,7 +309,7 @@ func TestMaxDeliveriesAbortsSweep(t *testing.T) {
 }
 
 func TestRemoveStopsWorkers(t *testing.T) {
-	conn, run := connect(t), shortSweep(t, reference.Name, 4)
+	conn, run := connect(t), shortCampaign(t, reference.Name, 4)
 	s := startSweep(t, conn, run, Config{})
 	late := seedWorker(t, s, "late", run)
 	r, err := late.Run(t.Context(), []byte("0"), nil)
@@ -332,7 +332,7 @@ func TestRemoveStopsWorkers(t *testing.T) {
 }
 
 func TestWorkerExitsWhenConnectionCloses(t *testing.T) {
-	conn, run := connect(t), shortSweep(t, reference.Name, 4)
+	conn, run := connect(t), shortCampaign(t, reference.Name, 4)
 	done := startWorker(t, startSweep(t, conn, run, Config{}), run)
 	conn.Close() // as the client does after its last reconnect attempt
 	if err := <-done; !errors.Is(err, natsgo.ErrConnectionClosed) {
@@ -341,7 +341,7 @@ func TestWorkerExitsWhenConnectionCloses(t *testing.T) {
 }
 
 func TestResultRoundTrip(t *testing.T) {
-	run := shortSweep(t, "takeover-blind", 4)
+	run := shortCampaign(t, "takeover-blind", 4)
 	p, err := run.RunShard(t.Context(), 0, 4)
 	if err != nil {
 		t.Fatal(err)

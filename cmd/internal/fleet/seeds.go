@@ -155,7 +155,7 @@ func (c *Collector) add(data []byte) error {
 }
 
 // RunSeeds makes w run ranges of seeds, one at a time. run is the result of Spec.Sweep, with the subject added.
-func (w *Worker) RunSeeds(run search.Sweep) {
+func (w *Worker) RunSeeds(run search.Campaign) {
 	w.Compare = w.Sweep.Spec.compareRanges
 	w.Run = func(ctx context.Context, job []byte, _ func()) ([]byte, error) {
 		n, err := strconv.Atoi(string(job))

@@ -34,8 +34,8 @@ type Spec struct {
 }
 
 // NewSpec returns the Spec of a sweep that is run by build in ranges of size seeds.
-func NewSpec(sweep search.Sweep, build Build, size int) Spec {
-	return Spec{specSchema, build, "", sweep.Base, sweep.First, sweep.Seeds, sweep.ClockRatePPM, size}
+func NewSpec(campaign search.Campaign, build Build, size int) Spec {
+	return Spec{specSchema, build, "", campaign.Base, campaign.First, campaign.Seeds, campaign.ClockRatePPM, size}
 }
 
 // NewProbeSpec returns the Spec of a sweep of probes, given a text that identifies their subject.
@@ -43,9 +43,10 @@ func NewProbeSpec(subject string, build Build) Spec {
 	return Spec{Schema: specSchema, Build: build, Probes: subject}
 }
 
-// Sweep returns the sweep to run. The caller must add the subject, which a Spec only names.
-func (s Spec) Sweep() search.Sweep {
-	return search.Sweep{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
+// Campaign returns the campaign whose seeds the sweep spreads. The caller must add the subject,
+// which a Spec only names.
+func (s Spec) Campaign() search.Campaign {
+	return search.Campaign{Base: s.Base, First: s.First, Seeds: s.Seeds, ClockRatePPM: s.ClockRatePPM}
 }
 
 func (s Spec) numRanges() int { return (s.Seeds + s.Range - 1) / s.Range }
@@ -112,14 +113,14 @@ func (b Build) String() string { return b.Version }
 const fingerprintRuns = 8
 
 // NewBuild returns the Build of this program. It runs the first seeds of the sweep for the fingerprint.
-func NewBuild(ctx context.Context, sweep search.Sweep, version, binary string) (Build, error) {
-	p, err := sweep.RunShard(ctx, 0, min(fingerprintRuns, sweep.Seeds))
+func NewBuild(ctx context.Context, campaign search.Campaign, version, binary string) (Build, error) {
+	p, err := campaign.RunShard(ctx, 0, min(fingerprintRuns, campaign.Seeds))
 	if err != nil {
 		return Build{}, err
 	}
 	h := fnv.New64a()
 	for n := range len(p.Hashes) {
-		if !slices.Contains(p.Stuck, sweep.First+uint64(n)) {
+		if !slices.Contains(p.Stuck, campaign.First+uint64(n)) {
 			fmt.Fprintf(h, "%016x", p.Hashes[n])
 		}
 	}

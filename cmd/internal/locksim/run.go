@@ -155,16 +155,16 @@ func (f *runFlags) run(cmd *cobra.Command) error {
 
 // runSimulated runs and reports the simulated seeds and, by default, a live run after them.
 func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
-	sweep, err := f.sweep(cmd)
+	campaign, err := f.campaign(cmd)
 	if err != nil {
 		return err
 	}
 	f.seed.announce(cmd, out)
-	simulated, err := runSweep(cmd.Context(), sweep, out)
+	simulated, err := runCampaign(cmd.Context(), campaign, out)
 	if err != nil {
 		return err
 	}
-	sections := []report.Section{{Summary: simulated, NotTested: world.Unshared(sweep.Subject, sweep.Base.Settings(0))}}
+	sections := []report.Section{{Summary: simulated, NotTested: world.Unshared(campaign.Subject, campaign.Base.Settings(0))}}
 	changed := cmd.Flags().Changed
 	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
 	if simOnly || simulated.Interrupted {
@@ -247,47 +247,47 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 	return s, rate, nil
 }
 
-// sweep returns the simulated sweep that the flags describe.
-func (f *runFlags) sweep(cmd *cobra.Command) (sweep search.Sweep, err error) {
+// campaign returns the simulated campaign that the flags describe.
+func (f *runFlags) campaign(cmd *cobra.Command) (campaign search.Campaign, err error) {
 	changed := cmd.Flags().Changed
 	s, rate, err := f.base(scenario.BackendSim, f.faults)
 	if err != nil {
-		return sweep, err
+		return campaign, err
 	}
 	subject, err := lookup.Subjects(cmd.Context(), s, lookup.Trusted)
 	if err != nil {
-		return sweep, err
+		return campaign, err
 	}
-	sweep = search.Sweep{
+	campaign = search.Campaign{
 		Subject: subject, Base: f.withWorkload(s), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers, Shrink: true,
 	}
 	if changed("seed") && !changed("seeds") {
-		sweep.Seeds = 1
+		campaign.Seeds = 1
 	}
 	if f.budget > 0 {
-		sweep.Seeds, sweep.Budget, sweep.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
+		campaign.Seeds, campaign.Budget, campaign.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
 	}
-	return sweep, nil
+	return campaign, nil
 }
 
-// runSweep runs a sweep and shows its progress.
-func runSweep(ctx context.Context, sweep search.Sweep, out *output) (*search.Summary, error) {
+// runCampaign runs a campaign and shows its progress.
+func runCampaign(ctx context.Context, campaign search.Campaign, out *output) (*search.Summary, error) {
 	bar, label := &progressBar{}, "simulating"
-	if scenario.Simulated(sweep.Base.Backend) {
+	if scenario.Simulated(campaign.Base.Backend) {
 		defer tuneGC()()
 	} else {
-		label = "running on " + sweep.Base.Backend
+		label = "running on " + campaign.Base.Backend
 	}
-	if sweep.Budget > 0 {
-		bar = out.progress(label, int64(sweep.Budget/time.Second)+1)
+	if campaign.Budget > 0 {
+		bar = out.progress(label, int64(campaign.Budget/time.Second)+1)
 		began := time.Now()
-		sweep.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed, "") }
+		campaign.Progress = func(_, failed int) { bar.set(int64(time.Since(began)/time.Second), failed, "") }
 	} else {
-		bar = out.progress(label, int64(sweep.Seeds))
-		sweep.Progress = func(done, failed int) { bar.set(int64(done), failed, "") }
+		bar = out.progress(label, int64(campaign.Seeds))
+		campaign.Progress = func(done, failed int) { bar.set(int64(done), failed, "") }
 	}
 	defer bar.done()
-	return sweep.Run(ctx)
+	return campaign.Run(ctx)
 }
 
 // tuneGC makes garbage collection less frequent until restore is called. Simulations have a
@@ -383,11 +383,11 @@ func untestedKinds(omitted []fault.Effect, subject subjects.Subject) (lines []st
 func (f *runFlags) runLiveSeeds(cmd *cobra.Command, out *output, subject subjects.Subject, s scenario.Scenario, rate int64) (_ *search.Summary, err error) {
 	if f.budget > 0 || cmd.Flags().Changed("seeds") && f.seeds > 1 {
 		// Run one seed at a time: concurrent runs would disturb each other's timing.
-		sweep := search.Sweep{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed.first, Budget: f.budget, ClockRatePPM: rate}
+		campaign := search.Campaign{Subject: subject, Base: s, Backends: lookup.Live(), First: f.seed.first, Budget: f.budget, ClockRatePPM: rate}
 		if f.budget == 0 {
-			sweep.Seeds = f.seeds
+			campaign.Seeds = f.seeds
 		}
-		return runSweep(cmd.Context(), sweep, out)
+		return runCampaign(cmd.Context(), campaign, out)
 	}
 	if s, err = s.Draw(subject, f.seed.first, rate); err != nil {
 		return nil, err

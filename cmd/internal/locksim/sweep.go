@@ -122,26 +122,26 @@ func (f *sweepStartFlags) start(cmd *cobra.Command) error {
 	return f.startSeeds(cmd)
 }
 
-// prepare validates the flags and returns the sweep of seeds that they describe.
-func (f *sweepStartFlags) prepare(cmd *cobra.Command) (sweep search.Sweep, err error) {
+// prepare validates the flags and returns the campaign that they describe.
+func (f *sweepStartFlags) prepare(cmd *cobra.Command) (campaign search.Campaign, err error) {
 	f.subjectFlags, f.output = f.probes.subjectFlags, f.probes.output
 	if cmd.Flags().Changed("ttl") {
 		f.ttl = f.probes.ttl
 	}
 	if err := cmp.Or(f.parseSubjects(), f.validate(cmd)); err != nil {
-		return sweep, err
+		return campaign, err
 	}
 	if strings.HasPrefix(f.subject, scenario.CommandPrefix) {
-		return sweep, fmt.Errorf("%s needs a real server, but seeds run in the simulator; use --probe and --backend", f.subject)
+		return campaign, fmt.Errorf("%s needs a real server, but seeds run in the simulator; use --probe and --backend", f.subject)
 	}
-	sweep, err = f.sweep(cmd)
-	sweep.Seeds = f.seeds // unlike in run, --seed alone does not mean one seed
-	return sweep, err
+	campaign, err = f.campaign(cmd)
+	campaign.Seeds = f.seeds // unlike in run, --seed alone does not mean one seed
+	return campaign, err
 }
 
 func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 	ctx := cmd.Context()
-	sweep, err := f.prepare(cmd)
+	campaign, err := f.prepare(cmd)
 	if err != nil {
 		return err
 	}
@@ -151,13 +151,13 @@ func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 	}
 	defer out.close()
 	f.seed.announce(cmd, out)
-	build, err := localBuild(ctx, sweep)
+	build, err := localBuild(ctx, campaign)
 	if err != nil {
 		return err
 	}
-	spec := fleet.NewSpec(sweep, build, f.rangeSize)
+	spec := fleet.NewSpec(campaign, build, f.rangeSize)
 	f.name = cmp.Or(f.name, defaultSweepName(f.subject, spec))
-	view, found := newSweepView(out, sweep), search.NewShardResult()
+	view, found := newSweepView(out, campaign), search.NewShardResult()
 	var created time.Time
 	err = f.serve(ctx, spec, []string{"--workers", strconv.Itoa(f.workers)}, view, func(ctx context.Context, remote *fleet.Sweep) (err error) {
 		c := fleet.Collector{Sweep: remote, OnProgress: view.update, OnResult: view.printFailures}
@@ -177,7 +177,7 @@ func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 			humanize.Counted(int64(n), "run folder"))
 	}
 	restoreGC := tuneGC()
-	s, err := sweep.Merge(ctx, found)
+	s, err := campaign.Merge(ctx, found)
 	restoreGC()
 	if err != nil {
 		return err
@@ -233,12 +233,12 @@ func (f *sweepStartFlags) serve(ctx context.Context, spec fleet.Spec, args []str
 }
 
 // localBuild identifies the code that runs a sweep in this process.
-func localBuild(ctx context.Context, sweep search.Sweep) (fleet.Build, error) {
+func localBuild(ctx context.Context, campaign search.Campaign) (fleet.Build, error) {
 	id, err := cli.Identify()
 	if err != nil {
 		return fleet.Build{}, err
 	}
-	return fleet.NewBuild(ctx, sweep, id.Source, id.Binary)
+	return fleet.NewBuild(ctx, campaign, id.Source, id.Binary)
 }
 
 func defaultSweepName(subject string, spec fleet.Spec) string {
@@ -324,17 +324,17 @@ func (f *sweepWorkerFlags) work(ctx context.Context, cmd *cobra.Command) error {
 	case remote.Spec.Probes != "":
 		return fmt.Errorf("sweep %s probes %s; a worker must name that subject itself, with --probe and the same arguments", remote.Name, remote.Spec.Probes)
 	}
-	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = lookup.Subjects(ctx, sweep.Base, lookup.Untrusted); err != nil {
+	campaign := remote.Spec.Campaign()
+	if campaign.Subject, err = lookup.Subjects(ctx, campaign.Base, lookup.Untrusted); err != nil {
 		return fmt.Errorf("sweep %s: %w", remote.Name, err)
 	}
-	sweep.Workers = f.workers
+	campaign.Workers = f.workers
 	defer tuneGC()()
-	build, err := localBuild(ctx, sweep)
+	build, err := localBuild(ctx, campaign)
 	if err != nil {
 		return err
 	}
-	w.RunSeeds(sweep)
+	w.RunSeeds(campaign)
 	joined()
 	return w.Work(ctx, build)
 }

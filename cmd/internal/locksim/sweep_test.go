@@ -112,7 +112,7 @@ func TestSweepTamperedSpecStartsNothing(t *testing.T) {
 	for _, backend := range []string{"nats", "sim"} {
 		base := scenario.Scenario{Subject: "exec:touch started", Backend: backend}.WithDefaults()
 		// Start stores the spec even if it then rejects it; the messages below show that it did.
-		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(search.Sweep{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
+		_, _ = fleet.Start(t.Context(), s.conn, backend, fleet.NewSpec(search.Campaign{Base: base, Seeds: 1}, fleet.Build{}, 1), fleet.Config{})
 		for _, command := range []string{"worker", "status"} {
 			wantRejected(t, "real server", "sweep", command, "--dir", "sweeps", "--name", backend)
 		}

@@ -16,10 +16,10 @@ import (
 
 // sweepView shows the progress of a sweep: a bar on a terminal, and periodic lines otherwise.
 type sweepView struct {
-	out   *output
-	sweep search.Sweep
-	bar   *progressBar
-	last  fleet.Progress
+	out      *output
+	campaign search.Campaign
+	bar      *progressBar
+	last     fleet.Progress
 
 	started time.Time
 	before  int                              // seeds that were run before this command
@@ -39,8 +39,8 @@ func (v *sweepView) Write(lines []byte) (int, error) {
 // maxListed limits the failure mechanisms and replay lines that are printed.
 const maxListed = 10
 
-func newSweepView(out *output, sweep search.Sweep) *sweepView {
-	return &sweepView{out: out, sweep: sweep, bar: out.progress("sweep", int64(sweep.Seeds)), before: -1, seen: map[string]bool{}}
+func newSweepView(out *output, campaign search.Campaign) *sweepView {
+	return &sweepView{out: out, campaign: campaign, bar: out.progress("sweep", int64(campaign.Seeds)), before: -1, seen: map[string]bool{}}
 }
 
 // update is called with the stored results, and after each new one.
@@ -50,7 +50,7 @@ func (v *sweepView) update(p fleet.Progress) {
 		v.before, v.started, v.printf = p.Seeds, now, progressLines(v)
 		if p.Seeds > 0 {
 			fmt.Fprintf(v, "reusing stored results for %s of %s (same code and settings)\n",
-				humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.sweep.Seeds), "seed"))
+				humanize.Count(int64(p.Seeds)), humanize.Counted(int64(v.campaign.Seeds), "seed"))
 		}
 	}
 	v.last = p
@@ -58,7 +58,7 @@ func (v *sweepView) update(p fleet.Progress) {
 	v.bar.set(int64(p.Seeds), p.Failed, text)
 	if v.bar.progress == nil {
 		v.printf("%s of %s, %s failed%s", humanize.Count(int64(p.Seeds)),
-			humanize.Counted(int64(v.sweep.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
+			humanize.Counted(int64(v.campaign.Seeds), "seed"), humanize.Count(int64(p.Failed)), text)
 	}
 }
 
@@ -69,7 +69,7 @@ func (v *sweepView) rate(now time.Time) string {
 	if done == 0 || took < time.Second {
 		return text
 	}
-	left := time.Duration(float64(took) / float64(done) * float64(v.sweep.Seeds-v.last.Seeds))
+	left := time.Duration(float64(took) / float64(done) * float64(v.campaign.Seeds-v.last.Seeds))
 	return fmt.Sprintf("%s, %.0f seeds/s, %s left", text, float64(done)/took.Seconds(), left.Round(time.Second))
 }
 
@@ -112,12 +112,12 @@ func sweepStatus(cmd *cobra.Command, server *sweepServer, name string) error {
 	fmt.Fprintf(w, "%s: %s of %s, %s failed, %s in flight\n", name, humanize.Count(int64(p.Seeds)),
 		humanize.Counted(int64(remote.Spec.Seeds), "seed"),
 		humanize.Count(int64(p.Failed)), humanize.Counted(int64(p.InFlight), "range"))
-	sweep := remote.Spec.Sweep()
-	if sweep.Subject, err = lookup.Subjects(cmd.Context(), sweep.Base, lookup.Untrusted); err != nil {
+	campaign := remote.Spec.Campaign()
+	if campaign.Subject, err = lookup.Subjects(cmd.Context(), campaign.Base, lookup.Untrusted); err != nil {
 		return err
 	}
 	for _, seed := range failed[:min(len(failed), maxListed)] {
-		s, err := sweep.Scenario(seed)
+		s, err := campaign.Scenario(seed)
 		if err != nil {
 			return err
 		}

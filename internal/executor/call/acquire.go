@@ -46,9 +46,9 @@ type acquireCall struct {
 	ended bool
 }
 
-// acquire performs a step with OpAcquire. If the step has a Body, the lock has been released again
+// acquire performs an invocation with OpAcquire. If the invocation has a Body, the lock has been released again
 // when acquire returns, so no grant is returned.
-func (t *Thread) acquire(ctx context.Context, s Step) (g *Grant, err error) {
+func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error) {
 	a := t.beginAcquire(ctx, s)
 	if a == nil {
 		return nil, lock.ErrClosed
@@ -88,10 +88,10 @@ func (a *acquireCall) callDo(body func(*Grant)) error {
 	return err
 }
 
-// downgrade performs a step with OpDowngrade, which turns an exclusive grant into a shared grant.
+// downgrade performs an invocation with OpDowngrade, which turns an exclusive grant into a shared grant.
 // The history shows a downgrade as two concurrent calls: a release of the exclusive grant, and a
 // shared acquire that does not wait.
-func (t *Thread) downgrade(ctx context.Context, s Step) (*Grant, error) {
+func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	lease, ok := g.lease.(subjects.Downgrader)
 	if !ok {
@@ -105,7 +105,7 @@ func (t *Thread) downgrade(ctx context.Context, s Step) (*Grant, error) {
 	}
 	// The release is still open under the old process number, so the acquire needs a new number.
 	t.nextProcess()
-	a := t.beginAcquire(ctx, Step{
+	a := t.beginAcquire(ctx, Invocation{
 		Lock:    g.event.Lock,
 		Options: subjects.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal},
 	})
@@ -131,7 +131,7 @@ var ErrReleasedByClose = errors.New("closing the client has released the lease")
 // beginAcquire records the invoke of an acquire, and prepares the call without making it. It
 // returns nil if the client has no locker because a close is in progress. Otherwise the caller must
 // call the result's cleanup function when the call has returned.
-func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
+func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	c := t.c
 	a := &acquireCall{t: t, options: s.Options, event: history.Event{Client: c.index, Lock: s.Lock, Op: history.OpAcquire}}
 	if s.Shared {
@@ -170,7 +170,7 @@ func (t *Thread) beginAcquire(ctx context.Context, s Step) *acquireCall {
 //
 // The timer never cancels the context of a call with a Body, because the lease that the Do method
 // holds would end with that context.
-func (a *acquireCall) allowGivingUp(ctx context.Context, s Step) {
+func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
 	a.ctx = ctx

@@ -21,7 +21,7 @@ import (
 // The grant is nil, except after a successful downgrade, or a successful acquire without a Body.
 // The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not offer
 // the call.
-func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
+func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// Let the caller cancel a call on a grant, and record the cancellation. An acquire handles
 	// Began by itself, in allowGivingUp.
@@ -43,7 +43,7 @@ func (t *Thread) Do(ctx context.Context, s Step) (*Grant, error) {
 		// If the holder has reentered the lock, the inner lease must be released first.
 		var innerErr error
 		if g.inner != nil {
-			_, innerErr = t.change(ctx, Step{Op: history.OpLeave, Grant: g})
+			_, innerErr = t.change(ctx, Invocation{Op: history.OpLeave, Grant: g})
 		}
 		return nil, cmp.Or(t.release(ctx, g), innerErr)
 	case history.OpExtend, history.OpReenter, history.OpLeave, history.OpDowngrade, history.OpRepeat:
@@ -83,7 +83,7 @@ func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 // change makes a call that changes the lease of s.Grant: a renewal, a repeated release, a reentry,
 // the release of an inner lease, or a downgrade. In a probe, it records the call's invoke and
 // return. After a downgrade, it returns the new shared grant.
-func (t *Thread) change(ctx context.Context, s Step) (*Grant, error) {
+func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// A grant has at most one inner lease. It can have one already if an earlier reentry was
 	// canceled but succeeded all the same.

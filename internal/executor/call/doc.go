@@ -1,6 +1,6 @@
 // Package call makes the calls of a lock's clients, and records them in a history. Every workload
 // uses it, so a call is recorded in the same way in a random run, a probe and a benchmark. Begin
-// with [Step], which describes a call, and [Thread.Do], which makes it.
+// with [Invocation], which describes a call, and [Thread.Do], which makes it.
 //
 // A [Run] has what all clients share: the history, and the resource that the locks protect. A
 // [Client] is one process, from its start until it crashes, and a [Thread] is one of its

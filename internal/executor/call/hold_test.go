@@ -88,7 +88,7 @@ func (p *fakeRun) grantAfterWait(c *Client, invoked, at, until time.Duration) (*
 	l := &fakeLease{until: until + 100}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	o := subjects.Options{Try: true}
-	call := c.threads[0].beginAcquire(context.Background(), Step{Lock: "k", Options: o})
+	call := c.threads[0].beginAcquire(context.Background(), Invocation{Lock: "k", Options: o})
 	p.now = at
 	return call.granted(l), l
 }
@@ -279,7 +279,7 @@ func TestHoldLateNoticeIsNoViolation(t *testing.T) {
 	g, l := p.grantAt(first, 1, 11)
 	p.now = 2
 	try := subjects.Options{Try: true}
-	second.threads[0].beginAcquire(t.Context(), Step{Lock: "k", Options: try}).failed(lock.ErrHeld) // contention, so that exclusion is checked
+	second.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: try}).failed(lock.ErrHeld) // contention, so that exclusion is checked
 	p.now = 4
 	g.poll()
 	l.lose(errors.New("the clock says so"))
@@ -366,7 +366,7 @@ func TestHoldOfRemoteLease(t *testing.T) {
 			l := &fakeRemoteLease{fakeLease: fake}
 			l.reportAt(0, 10)
 			o := subjects.Options{Try: true}
-			g := client.threads[0].beginAcquire(context.Background(), Step{Lock: "k", Options: o}).granted(l)
+			g := client.threads[0].beginAcquire(context.Background(), Invocation{Lock: "k", Options: o}).granted(l)
 			c.act(p, client, g, l)
 			if got := p.events(client); got != c.want {
 				t.Errorf("%s, want %s", got, c.want)
@@ -382,7 +382,7 @@ func TestWaitLimitIsBackdated(t *testing.T) {
 	c := p.client(0)
 	p.now = 5
 	o := subjects.Options{WaitLimit: 110 * time.Nanosecond} // the local clock is 100 ahead of true time
-	a := c.threads[0].beginAcquire(t.Context(), Step{Lock: "k", Options: o})
+	a := c.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: o})
 	a.cleanup()
 	p.now = 20
 	a.failed(errors.New("not granted in time"))
@@ -400,7 +400,7 @@ func TestCloseDuringAcquireReleasesGrant(t *testing.T) {
 	c := p.client(0)
 	p.now = 1
 	o := subjects.Options{Try: true}
-	a := c.threads[0].beginAcquire(t.Context(), Step{Lock: "k", Options: o})
+	a := c.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: o})
 	c.closes++
 	p.now = 3
 	l := &fakeLease{until: 110}

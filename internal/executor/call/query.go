@@ -46,7 +46,7 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// ask performs a step with OpAsk. It asks whether the lease is valid, in every way that the lease
+// ask performs an invocation with OpAsk. It asks whether the lease is valid, in every way that the lease
 // offers, and records the answers.
 func (g *Grant) ask(ctx context.Context) {
 	g.askAfterLoss(ctx)

@@ -99,7 +99,7 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	return err
 }
 
-// abandon performs a step with OpExpire: it notes that the holder is leaving the lease to expire,
+// abandon performs an invocation with OpExpire: it notes that the holder is leaving the lease to expire,
 // and will not release it. A close of the locker may still release the lease.
 func (g *Grant) abandon() {
 	g.poll()

@@ -5,16 +5,16 @@ package scenario
 type Client struct {
 	// Distance is the time that is added to each of the client's round trips to the store.
 	Distance Duration `json:"distance,omitzero"`
-	// Profile is the client's way of taking turns. If it is empty, the client follows the Workload.
-	Profile Profile `json:"profile,omitempty"`
+	// Behavior is the client's way of taking turns. If it is empty, the client follows the Workload.
+	Behavior Behavior `json:"profile,omitempty"`
 	// Reader makes the client acquire locks in shared mode.
 	Reader bool `json:"reader,omitempty"`
 }
 
-// A Profile is a pattern of behavior by which a simulated client departs from the Workload.
-type Profile string
+// A Behavior is a pattern by which a simulated client departs from the Workload.
+type Behavior string
 
-// The profiles.
+// The behaviors.
 //
 // Impatient, ShortLived, CrashLooping and Busy are called hasty. A hasty client follows the
 // Workload until Scenario.HasteAt. From then on it takes such short turns that the lock's record
@@ -22,26 +22,26 @@ type Profile string
 // distant holder can still renew its lease.
 const (
 	// Lingering clients hold some of their leases for so long that the leases must be renewed.
-	Lingering Profile = "lingering"
+	Lingering Behavior = "lingering"
 	// Occasional clients sleep for so long between turns that the lock is often uncontended.
-	Occasional Profile = "occasional"
+	Occasional Behavior = "occasional"
 	// Hurried clients limit every wait for the lock to at most half a ttl.
-	Hurried Profile = "hurried"
+	Hurried Behavior = "hurried"
 	// Solitary clients each have a lock to themselves, and hold it for several ttls at a time.
-	Solitary Profile = "solitary"
+	Solitary Behavior = "solitary"
 	// Impatient clients give up after a short wait, and at once try to acquire the lock again.
-	Impatient Profile = "impatient"
+	Impatient Behavior = "impatient"
 	// ShortLived clients behave like Impatient clients, but use a new Locker for each turn, which
 	// remembers nothing about the lock.
-	ShortLived Profile = "short-lived"
+	ShortLived Behavior = "short-lived"
 	// CrashLooping clients crash after a short wait, restart, and try to acquire the lock again.
-	CrashLooping Profile = "crash-looping"
+	CrashLooping Behavior = "crash-looping"
 	// Busy clients hold the lock briefly, and at once try to acquire it again.
-	Busy Profile = "busy"
+	Busy Behavior = "busy"
 )
 
-// profiles lists the valid profiles.
-var profiles = []Profile{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
+// behaviors lists the valid behaviors.
+var behaviors = []Behavior{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
 	// maxHandshake is the upper limit for Variant.Handshake. It is more round trips than TCP, TLS

@@ -1,7 +1,7 @@
 package scenario
 
 // This file draws the clients of a simulated run: how many there are, how far each is from the
-// store, and which Profile each has.
+// store, and which Behavior each has.
 //
 // Some bugs need more clients than a run usually has, so some seeds get one of two kinds of large
 // run. In a crowd, many clients contend for the same locks. In a fleet, each client holds a lock of
@@ -74,28 +74,28 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 }
 
 // drawCrowd draws the clients of a crowd. Most of them have the same distance from the store and
-// the same profile. c0 is at least as far away as the others. Up to three clients are hasty (see
-// Profile), because more would take too long to simulate. mayRead says whether the subject has a
+// the same behavior. c0 is at least as far away as the others. Up to three clients are hasty (see
+// Behavior), because more would take too long to simulate. mayRead says whether the subject has a
 // shared mode.
 func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
 	// distance draws between one and eight eighths of limit.
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
-	profile := func(of ...Profile) Profile { return of[choose(len(of))] }
+	behavior := func(of ...Behavior) Behavior { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
-	most := Client{Profile: profile(Lingering, Occasional, Hurried), Reader: readers}
+	most := Client{Behavior: behavior(Lingering, Occasional, Hurried), Reader: readers}
 	if choose(2) == 0 {
 		most.Distance = distance(p.MaxRoundTrip / 4)
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
 	clients[0] = Client{
 		Distance: max(most.Distance, distance(p.MaxRoundTrip/4)),
-		Profile:  profile(Lingering, Hurried),
+		Behavior: behavior(Lingering, Hurried),
 		Reader:   readers && choose(2) == 0,
 	}
 	for i := range min(choose(4), s.Clients-1) {
-		clients[1+i].Profile = profile(Impatient, Busy)
+		clients[1+i].Behavior = behavior(Impatient, Busy)
 	}
 	return clients
 }
@@ -116,7 +116,7 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 		Duration(float64(time.Second)/perSecond)*percent/100,
 		Duration(p.MaxRoundTrip)/Duration(s.Clients),
 	)
-	return slices.Repeat([]Client{{Profile: Solitary}}, s.Clients), serviceTime
+	return slices.Repeat([]Client{{Behavior: Solitary}}, s.Clients), serviceTime
 }
 
 // Backlog returns how long the simulated store needs to serve one request of every client. s.World
@@ -146,7 +146,7 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
 	}
 	clients = make([]Client, s.Clients)
-	clients[0].Profile = Lingering
+	clients[0].Behavior = Lingering
 	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
 		return clients[:1], 0
 	}
@@ -165,9 +165,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 			others = own
 		}
 		for i := range clients {
-			clients[i] = Client{Distance: others, Profile: Occasional}
+			clients[i] = Client{Distance: others, Behavior: Occasional}
 		}
-		clients[0] = Client{Distance: own, Profile: Lingering}
+		clients[0] = Client{Distance: own, Behavior: Lingering}
 	case kind == 1 && s.Leases == nil:
 		// Connections that are slow to open: the handshake takes many round trips.
 		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
@@ -176,15 +176,15 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 			clients[i].Distance = distance
 		}
 	default:
-		// c0 is far away, while c1 and perhaps others are near the store and hasty (see Profile).
+		// c0 is far away, while c1 and perhaps others are near the store and hasty (see Behavior).
 		// CrashLooping is drawn less often and given only to c1, because it leaves long records
 		// that are slow to simulate.
-		near := []Profile{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
+		near := []Behavior{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {
 			switch {
 			case i == 1 || near != CrashLooping && choose(len(clients)) == 0:
-				clients[i].Profile = near
+				clients[i].Behavior = near
 			case choose(2) == 0:
 				clients[i].Distance = upTo(p.MaxRoundTrip >> choose(4))
 			}

@@ -36,7 +36,7 @@ func TestCrowdsAreAmongDefaultSeeds(t *testing.T) {
 		"twenty clients":   func(s scenario.Scenario, _ scenario.Client) bool { return s.Clients >= 20 },
 		"a distant reader": func(_ scenario.Scenario, c scenario.Client) bool { return c.Reader && c.Distance > 0 },
 		"a distant caller with a deadline": func(_ scenario.Scenario, c scenario.Client) bool {
-			return c.Profile == scenario.Hurried && c.Distance > 0
+			return c.Behavior == scenario.Hurried && c.Distance > 0
 		},
 		"a busy store that stalls": func(s scenario.Scenario, _ scenario.Client) bool { return s.Backlog() > 0 && len(s.Plan) > 0 },
 	} {

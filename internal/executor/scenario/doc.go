@@ -23,7 +23,7 @@
 //     it. The [Workload] gives the lengths and the probabilities of these steps.
 //   - The plan is the list of faults that a run injects, with their times.
 //   - A [Variant] selects how the simulated store and network behave.
-//   - A [Profile] makes one simulated client depart from the workload.
+//   - A [Behavior] makes one simulated client depart from the workload.
 //   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
 //     survives; see history.Promises.
 //   - To draw a value is to choose it pseudo-randomly from the seed. Each kind of choice has its

@@ -22,10 +22,10 @@ const outageSeeds = 10
 // outages are more than a ttl apart, so that the holder can recover from one before the next
 // begins.
 //
-// A fleet (see crowds.go) gets its plan from drawStalls.
+// A fleet (see crowds.go) gets its plan from drawHeldMessages.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	if s.population(p) == fleet {
-		return s.drawStalls(p)
+		return s.drawHeldMessages(p)
 	}
 	r := sim.NewRandom(s.Seed)
 	if p.MaxOutage == 0 || s.Backend != BackendSim || r.Choose("outages", outageSeeds) > 0 {
@@ -57,14 +57,14 @@ func nearly(r fault.Chooser, stream string, d time.Duration) time.Duration {
 	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }
 
-// drawStalls returns the plan for a fleet: every four ttls, the network holds back the messages of
-// all clients at once. (These are faults of the network, not stalls of the host.) It returns nil if
+// drawHeldMessages returns the plan for a fleet: every four ttls, the network holds back the messages of
+// all clients at once. It returns nil if
 // s.Kinds does not include fault.Hold.
 //
 // When the messages are released, the store has to work off a request of every client. Each fault
 // is shortened by that time, so that the whole outage stays below p.MaxOutage and every holder must
 // survive it.
-func (s Scenario) drawStalls(p history.Promises) (plan fault.Plan) {
+func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	if !slices.Contains(s.Kinds, fault.Hold) {
 		return nil
 	}

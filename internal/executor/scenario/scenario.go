@@ -263,7 +263,7 @@ func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
-// HasteAt returns the true time at which clients with a hasty [Profile] begin to take their very
+// HasteAt returns the true time at which clients with a hasty [Behavior] begin to take their very
 // short turns: two ttls before the faults end. They do not begin earlier because simulating so many
 // turns for a whole run would take too long.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }

@@ -226,8 +226,8 @@ func (s Scenario) validateVariant() error {
 		if p.Distance < 0 || p.Distance > s.TTL {
 			return fmt.Errorf("world: distance %s of c%d must be between 0 and the ttl %s", p.Distance, i, s.TTL)
 		}
-		if p.Profile != "" && !slices.Contains(profiles, p.Profile) {
-			return fmt.Errorf("world: unknown profile %q of c%d; available: %v", p.Profile, i, profiles)
+		if p.Behavior != "" && !slices.Contains(behaviors, p.Behavior) {
+			return fmt.Errorf("world: unknown profile %q of c%d; available: %v", p.Behavior, i, behaviors)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ type Variant struct {
 	// uses it. Zero disables preemption.
 	PreemptEvery int `json:"preempt_every"`
 	// Clients describes the clients by their index. It may be shorter than the number of clients. A
-	// client without an entry is near the store and has no Profile.
+	// client without an entry is near the store and has no Behavior.
 	Clients []Client `json:"clients,omitempty"`
 	// Handshake is the number of round trips that it takes to open a connection.
 	Handshake int `json:"handshake,omitempty"`

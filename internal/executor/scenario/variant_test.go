@@ -39,7 +39,7 @@ func TestVariantDistribution(t *testing.T) {
 		note("lag", v.WatchLag > 0)
 		note("preempt", v.PreemptEvery > 0)
 		note("all of them", v.Watch && v.ConflictReturnsCurrent && v.RevisionsPerKey && v.Retry > 0 && v.WatchLag > 0 && v.PreemptEvery > 0)
-		note("none of them", reflect.DeepEqual(*v, scenario.Variant{Clients: []scenario.Client{{Profile: scenario.Lingering}}}))
+		note("none of them", reflect.DeepEqual(*v, scenario.Variant{Clients: []scenario.Client{{Behavior: scenario.Lingering}}}))
 		if s.AskedFor != nil {
 			note("crowd", v.ServiceTime == 0)
 			note("fleet", v.ServiceTime > 0)
@@ -47,7 +47,7 @@ func TestVariantDistribution(t *testing.T) {
 		}
 		note("uneven", v.MaxDistance() > 0)
 		note("handshake", v.Handshake > 0)
-		note(string(v.Client(1).Profile), true)
+		note(string(v.Client(1).Behavior), true)
 	}
 	for what, parts := range map[string][2]int{
 		"watch": {2, 3}, "current": {1, 2}, "revisions": {1, 2}, "retry": {1, 4}, "lag": {1, 6}, "preempt": {1, 3},

@@ -53,26 +53,26 @@ func (h Holder) String() string { return [...]string{"A", "A2", "B", "C"}[h] }
 // Role returns the index of the client that h belongs to: Victim, Contender or Observer.
 func (h Holder) Role() int { return [...]int{Victim, Victim, Contender, Observer}[h] }
 
-// A Phase is how far a holder has got with its acquire.
-type Phase uint8
+// A LeaseState is how far a holder has got with its acquire.
+type LeaseState uint8
 
-// The phases. Their order matters: from PhaseHolding on, the holder has a lease to release.
+// The states. Their order matters: from LeaseHolding on, the holder has a lease to release.
 const (
-	// PhaseIdle means that the holder neither waits for the lock nor has a lease.
-	PhaseIdle Phase = iota
-	// PhaseWaiting means that the holder's acquire has not returned.
-	PhaseWaiting
-	// PhaseHolding means that the holder has a valid lease.
-	PhaseHolding
-	// PhaseStale means that the lease has ended, and the holder has not released it.
-	PhaseStale
-	// PhaseUnreleased means that the release has failed, and may be repeated.
-	PhaseUnreleased
+	// LeaseIdle means that the holder neither waits for the lock nor has a lease.
+	LeaseIdle LeaseState = iota
+	// LeaseWaiting means that the holder's acquire has not returned.
+	LeaseWaiting
+	// LeaseHolding means that the holder has a valid lease.
+	LeaseHolding
+	// LeaseStale means that the lease has ended, and the holder has not released it.
+	LeaseStale
+	// LeaseUnreleased means that the release has failed, and may be repeated.
+	LeaseUnreleased
 )
 
 // A Lease is the state of one holder's acquire. The zero Lease is that of an idle holder.
 type Lease struct {
-	Phase Phase
+	State LeaseState
 	// Shared reports whether the acquire or the lease is in shared mode.
 	Shared bool
 	// inner is the verb by which the holder got an inner lease, VerbReenter or VerbReadInWrite. It
@@ -114,10 +114,10 @@ type model struct {
 // holder and a queue of two.
 const maxOpen = 3
 
-// count returns how many holders are in one of the phases.
-func (m *model) count(phases ...Phase) (n int) {
+// count returns how many holders are in one of the states.
+func (m *model) count(states ...LeaseState) (n int) {
 	for _, l := range m.leases {
-		if slices.Contains(phases, l.Phase) {
+		if slices.Contains(states, l.State) {
 			n++
 		}
 	}
@@ -127,7 +127,7 @@ func (m *model) count(phases ...Phase) (n int) {
 // hasRoom reports whether another acquire may begin without exceeding maxOpen. A lease of the
 // second lock counts as an open acquire.
 func (m *model) hasRoom() bool {
-	open := int(Holders) - m.count(PhaseIdle)
+	open := int(Holders) - m.count(LeaseIdle)
 	return open < maxOpen-1 || open < maxOpen && !m.other
 }
 
@@ -136,7 +136,7 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 	if shared && !m.Shared {
 		return false
 	}
-	busy := func(h Holder) bool { return m.leases[h].Phase != PhaseIdle }
+	busy := func(h Holder) bool { return m.leases[h].State != LeaseIdle }
 	// Idle holders are interchangeable, so A2 and C act only when the holders before them are in
 	// use. The victim has two acquires at once only if its threads exclude each other. In a
 	// continuation, B acquires nothing more once a client has crashed or been closed.
@@ -151,17 +151,17 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 
 // conflicts reports whether a valid lease excludes an acquire in the given mode.
 func (m *model) conflicts(shared bool) bool {
-	return slices.ContainsFunc(m.leases[:], func(l Lease) bool { return l.Phase == PhaseHolding && !(l.Shared && shared) })
+	return slices.ContainsFunc(m.leases[:], func(l Lease) bool { return l.State == LeaseHolding && !(l.Shared && shared) })
 }
 
 // free reports whether every correct lock would grant an acquire in the given mode at once. That
 // needs an empty queue too, because a fair lock lets no acquire pass a waiter.
-func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(PhaseWaiting) == 0 }
+func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
 // has reports whether h is A, and has a lease that it has not tried to release. The lease may be
 // stale, because a holder that is unaware of a loss goes on making calls.
 func (m *model) has(h Holder) bool {
-	return h == A && (m.leases[A].Phase == PhaseHolding || m.leases[A].Phase == PhaseStale)
+	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
 
 // writes is like has, but the lease must be exclusive, and have no inner lease.
@@ -172,8 +172,8 @@ func (m *model) writes(h Holder) bool {
 // wake grants the lock to each waiter that no lease excludes, in the order of the holders.
 func (m *model) wake() {
 	for i := range m.leases {
-		if l := &m.leases[i]; l.Phase == PhaseWaiting && !m.conflicts(l.Shared) {
-			l.Phase = PhaseHolding
+		if l := &m.leases[i]; l.State == LeaseWaiting && !m.conflicts(l.Shared) {
+			l.State = LeaseHolding
 			m.orphan = false
 		}
 	}
@@ -261,7 +261,7 @@ func acquires(shared bool) []verb {
 	}
 	take := func(m *model, h Holder) {
 		if m.free(shared) {
-			m.leases[h] = Lease{Phase: PhaseHolding, Shared: shared}
+			m.leases[h] = Lease{State: LeaseHolding, Shared: shared}
 			m.orphan = false
 		}
 	}
@@ -285,7 +285,7 @@ func acquires(shared bool) []verb {
 	}, {
 		VerbWait + suffix, "waits for" + mode, Acquiring,
 		func(m *model, h Holder) bool { return m.mayAsk(h, shared) && !m.free(shared) && !m.recovering },
-		func(m *model, h Holder) { m.leases[h] = Lease{Phase: PhaseWaiting, Shared: shared} },
+		func(m *model, h Holder) { m.leases[h] = Lease{State: LeaseWaiting, Shared: shared} },
 	}}
 }
 
@@ -297,11 +297,11 @@ func leaseVerbs() []verb {
 	}
 	return []verb{{
 		VerbRelease, "releases", Releasing,
-		func(m *model, h Holder) bool { return m.leases[h].Phase >= PhaseHolding && m.leases[h].inner == "" },
+		func(m *model, h Holder) bool { return m.leases[h].State >= LeaseHolding && m.leases[h].inner == "" },
 		forget,
 	}, {
 		VerbCancel, "gives up", Acquiring,
-		func(m *model, h Holder) bool { return m.leases[h].Phase == PhaseWaiting },
+		func(m *model, h Holder) bool { return m.leases[h].State == LeaseWaiting },
 		forget,
 	}, {
 		VerbRenew, "renews", Renewing,
@@ -331,12 +331,12 @@ func clientVerbs() []verb {
 	toggle := func(m *model, _ Holder) { m.other = !m.other }
 	return []verb{{
 		VerbPass, "1.5 leases pass", Renewing,
-		func(m *model, h Holder) bool { return h == A && !m.passed && m.count(PhaseHolding, PhaseStale) > 0 },
+		func(m *model, h Holder) bool { return h == A && !m.passed && m.count(LeaseHolding, LeaseStale) > 0 },
 		func(m *model, _ Holder) {
 			m.passed = true
 			for i := range m.leases {
-				if l := &m.leases[i]; m.Fixed && l.Phase == PhaseHolding {
-					l.Phase = PhaseStale
+				if l := &m.leases[i]; m.Fixed && l.State == LeaseHolding {
+					l.State = LeaseStale
 				}
 			}
 		},
@@ -344,7 +344,7 @@ func clientVerbs() []verb {
 		VerbAcquireOther, "acquires a second lock", "",
 		func(m *model, h Holder) bool {
 			mayAsk := h == A && !m.other && m.hasRoom()
-			firstInUse := m.count(PhaseIdle) < int(Holders)
+			firstInUse := m.count(LeaseIdle) < int(Holders)
 			return mayAsk && firstInUse && !m.recovering
 		},
 		toggle,
@@ -358,7 +358,7 @@ func clientVerbs() []verb {
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering
-			return h == A && undisturbed && m.count(PhaseWaiting) == 0
+			return h == A && undisturbed && m.count(LeaseWaiting) == 0
 		},
 		func(m *model, _ Holder) { m.busy = true },
 	}, {
@@ -370,9 +370,9 @@ func clientVerbs() []verb {
 		// over crashes. A lock that never expires is left out, because it would stay taken.
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
-			mayCrash := h == A && m.leases[h].Phase != PhaseIdle
+			mayCrash := h == A && m.leases[h].State != LeaseIdle
 			if m.recovering {
-				mayCrash = h == B && m.leases[h].Phase == PhaseHolding
+				mayCrash = h == B && m.leases[h].State == LeaseHolding
 			}
 			return mayCrash && !m.Permanent && !m.ended
 		},

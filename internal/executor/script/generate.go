@@ -284,7 +284,7 @@ func Sites(a Abilities) (scripts []Sequence) {
 			at := site{
 				step:      s.step().Name,
 				verb:      t.call.Verb(),
-				contended: t.from.leases[B].Phase != PhaseIdle,
+				contended: t.from.leases[B].State != LeaseIdle,
 				used:      used,
 				crashed:   t.from.orphan,
 			}
@@ -330,7 +330,7 @@ func (s Sequence) step() Step {
 	t, legal := model{Abilities: everything}.last(s)
 	// Faults are injected only in simple scenes: no time has passed yet, the victim has no second
 	// lock and is not busy, and the observer is not in the queue.
-	simple := !t.from.passed && !t.from.other && t.from.leases[C].Phase == PhaseIdle
+	simple := !t.from.passed && !t.from.other && t.from.leases[C].State == LeaseIdle
 	if !legal || !simple || s.has(VerbBusy) {
 		return Step{}
 	}
@@ -341,14 +341,14 @@ func (s Sequence) step() Step {
 		mode = sharedSuffix
 	}
 	switch {
-	case own.Phase == PhaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
+	case own.State == LeaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
 		// The call is the contender's, but it makes the waiting victim send requests.
 		return Step{Name: StepHandOff + mode, Call: Acquiring, Repeats: true}
 	case c.Holder != A || c.verb.kind == "":
 		return Step{}
-	case c.Verb() == VerbPass && own.Phase == PhaseIdle:
+	case c.Verb() == VerbPass && own.State == LeaseIdle:
 		return Step{}
-	case c.Verb() == VerbPass && own.Phase == PhaseWaiting:
+	case c.Verb() == VerbPass && own.State == LeaseWaiting:
 		return Step{Name: StepWaiting + mode, Call: Acquiring, Repeats: true, Secondary: true}
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
@@ -361,7 +361,7 @@ func (s Sequence) step() Step {
 		return Step{Name: StepAcquire + mode, Call: Acquiring, Repeats: t.from.orphan}
 	case c.Verb() == VerbCancel:
 		return Step{Name: VerbCancel, Call: Acquiring, Secondary: true}
-	case c.Verb() == VerbRelease && t.from.leases[B].Phase == PhaseHolding:
+	case c.Verb() == VerbRelease && t.from.leases[B].State == LeaseHolding:
 		// The victim is one of two shared holders, so its release must leave the lock taken.
 		return Step{Name: "release-one", Call: Releasing}
 	}

@@ -53,7 +53,7 @@ func checkList(t *testing.T, m model, list []Sequence) {
 }
 
 func TestLists(t *testing.T) {
-	leases := []Lease{{}, {Phase: PhaseWaiting}, {Phase: PhaseHolding}, {Phase: PhaseHolding, Shared: true}, {Phase: PhaseStale}, {Phase: PhaseUnreleased}}
+	leases := []Lease{{}, {State: LeaseWaiting}, {State: LeaseHolding}, {State: LeaseHolding, Shared: true}, {State: LeaseStale}, {State: LeaseUnreleased}}
 	for _, a := range locks {
 		checkList(t, model{Abilities: a}, Generate(a))
 		checkList(t, model{Abilities: a}, Sites(a))
@@ -167,17 +167,17 @@ func TestKnownBugsHaveScripts(t *testing.T) {
 }
 
 func TestContinuations(t *testing.T) {
-	holding := Lease{Phase: PhaseHolding}
+	holding := Lease{State: LeaseHolding}
 	for _, c := range []struct {
 		in         Situation
 		has, lacks string
 	}{
 		{Situation{}, "A.try+A.release", "A.acquire"},
-		{Situation{Victim: Lease{Phase: PhaseUnreleased}}, "A.release+B.try", "A.renew"},
+		{Situation{Victim: Lease{State: LeaseUnreleased}}, "A.release+B.try", "A.renew"},
 		{Situation{Victim: holding}, "A.release+A.try", "A.crash"},
-		{Situation{Victim: Lease{Phase: PhaseStale}, Contender: holding}, "A.renew+A.release", "B.try"},
+		{Situation{Victim: Lease{State: LeaseStale}, Contender: holding}, "A.renew+A.release", "B.try"},
 		{Situation{Contender: holding}, "B.release+A.try", "A.wait"},
-		{Situation{Victim: Lease{Phase: PhaseWaiting}, Contender: holding}, "B.crash+A.release", "A.release"},
+		{Situation{Victim: Lease{State: LeaseWaiting}, Contender: holding}, "B.crash+A.release", "A.release"},
 	} {
 		all := names(Continuations(able, c.in))
 		if !slices.Contains(all, c.has) || slices.Contains(all, c.lacks) {
@@ -369,7 +369,7 @@ func TestGolden(t *testing.T) {
 		lines = append(lines, fmt.Sprintf("%-9s %s", s.step().Name, s))
 	}
 	lines = append(lines, "", "# Continuations of a failed release")
-	lines = append(lines, names(Continuations(a, Situation{Victim: Lease{Phase: PhaseUnreleased}}))...)
+	lines = append(lines, names(Continuations(a, Situation{Victim: Lease{State: LeaseUnreleased}}))...)
 	got := strings.Join(lines, "\n") + "\n"
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {

@@ -15,7 +15,7 @@ import (
 
 func TestCombinedPassesAllFaults(t *testing.T) {
 	base := fixture.Default(t, "reference/combined", "all")
-	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
+	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(60, fixture.Count(60, 50)), Workers: 2})
 	for _, p := range s.Properties {
 		unused := p.Name == verdict.Starvation || p.Name == verdict.Recovery
 		if !p.Informational && !unused && p.Verdict != verdict.OK {
@@ -86,7 +86,7 @@ func TestWallClockTakeover(t *testing.T) {
 	} {
 		t.Run(subject, func(t *testing.T) {
 			base := light(fixture.Default(t, subject, "clock,crash"))
-			s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(20, fixture.Count(20, 50)), Workers: 2})
+			s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(20, fixture.Count(20, 50)), Workers: 2})
 			for name, status := range want {
 				if p := property(t, s, name); p.Verdict != status {
 					t.Errorf("%s is %s, want %s: %s", name, p.Verdict, status, p.Detail)

@@ -1,8 +1,8 @@
 // Package search looks for violations by running a lock many times under random workloads and
 // faults (see package random), usually in the simulator.
 //
-//   - A [Sweep] runs one scenario with many seeds, and returns a [Summary] (sweep.go, summary.go).
-//   - A sweep can be split among processes with [Sweep.RunShard] and [Sweep.Merge] (shard.go,
+//   - A [Campaign] runs one scenario with many seeds, and returns a [Summary] (campaign.go, summary.go).
+//   - A campaign can be split among processes with [Campaign.RunShard] and [Campaign.Merge] (shard.go,
 //     merge.go).
 //   - [Shrink] reduces a failing run to a small counterexample (shrink.go).
 //   - [Repros] lists known races in published locks, and reproduces them (repro.go).
@@ -11,8 +11,8 @@
 //
 //   - A seed is the number from which all random choices of a run are made, including its plan,
 //     which is the list of faults to inject.
-//   - The offset of a seed is its distance from the first seed of the sweep.
-//   - A shard is a range of consecutive seeds of a sweep.
+//   - The offset of a seed is its distance from the first seed of the campaign.
+//   - A shard is a range of consecutive seeds of a campaign.
 //   - The trace hash is a hash of every decision in a simulated run. Simulating the same scenario
 //     again must give the same hash.
 //   - A run fails if it violates a property, and is undecided if its verdict is unknown.
@@ -21,5 +21,5 @@
 //   - Runs are vacuous if they found no violation but never tested the lock, for example because no
 //     two clients ever competed for it.
 //
-// Begin reading at [Sweep.Run].
+// Begin reading at [Campaign.Run].
 package search

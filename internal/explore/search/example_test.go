@@ -30,10 +30,10 @@ func (noLease) Lost() context.Context { return context.Background() }
 func (noLease) Release(context.Context) error { return nil }
 
 // A subject is a plain value and needs no registration.
-func ExampleSweep() {
+func ExampleCampaign() {
 	mine := subjects.Subject{Name: "no-lock", New: func(subjects.Env) (subjects.Locker, error) { return noLock{}, nil }}
 	base := scenario.Scenario{Subject: mine.Name, Clients: 2, Duration: scenario.Duration(10 * time.Second)}.WithDefaults()
-	s, err := search.Sweep{Subject: mine, Base: base, First: 1, Seeds: 100, StopAfter: 1}.Run(context.Background())
+	s, err := search.Campaign{Subject: mine, Base: base, First: 1, Seeds: 100, StopAfter: 1}.Run(context.Background())
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -23,8 +23,8 @@ func light(s scenario.Scenario) scenario.Scenario {
 	return s
 }
 
-// sweep runs s, by default with the subject that it names, and fails the test on an error.
-func sweep(t testing.TB, s Sweep) *Summary {
+// campaign runs s, by default with the subject that it names, and fails the test on an error.
+func campaign(t testing.TB, s Campaign) *Summary {
 	t.Helper()
 	if s.Subject.New == nil {
 		s.Subject = fixture.Subject(t, s.Base)

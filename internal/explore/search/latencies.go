@@ -8,7 +8,7 @@ import (
 )
 
 // Latencies has histograms of the durations that were measured in any number of runs. Each field
-// summarizes the list of the same name in [linearizability.Coverage]. A sweep keeps histograms
+// summarizes the list of the same name in [linearizability.Coverage]. A campaign keeps histograms
 // instead of those lists, because the lists would grow with every run.
 type Latencies struct {
 	// Uncontended has the durations of the acquires that found no holder and no waiter.

@@ -1,6 +1,6 @@
 package search
 
-// This file adds up the results of a sweep's runs. Each worker goroutine, and each shard in another
+// This file adds up the results of a campaign's runs. Each worker goroutine, and each shard in another
 // process, collects its runs in a ShardResult. These are added together, and the sum becomes the
 // Summary. The sum does not depend on how the seeds were divided.
 
@@ -19,11 +19,11 @@ import (
 // listed and the mechanisms that are shrunk.
 const maxFailures = 5
 
-// A ShardResult is the combined result of some of a sweep's seeds. It can be encoded as JSON, to be
+// A ShardResult is the combined result of some of a campaign's seeds. It can be encoded as JSON, to be
 // sent to another process. The JSON refers to runs only by their seeds, because their histories are
-// large. [Sweep.Merge] simulates again the few runs that the summary shows.
+// large. [Campaign.Merge] simulates again the few runs that the summary shows.
 type ShardResult struct {
-	// Hashes has the trace hash of every run, keyed by the offset of its seed from the sweep's
+	// Hashes has the trace hash of every run, keyed by the offset of its seed from the campaign's
 	// first seed. Its length is therefore the number of runs.
 	Hashes map[int]uint64 `json:"hashes"`
 	// Stuck lists the seeds with which the subject got stuck. Their trace hashes cannot be
@@ -54,18 +54,18 @@ type ShardResult struct {
 }
 
 // NewShardResult returns an empty result, to which other results can be added. A result needs
-// little memory even for a long sweep: it stores one trace hash for each seed, and otherwise grows
+// little memory even for a long campaign: it stores one trace hash for each seed, and otherwise grows
 // only with the number of runs that did not pass.
 func NewShardResult() *ShardResult {
 	return &ShardResult{Hashes: map[int]uint64{}, runs: map[uint64]*executor.Result{}}
 }
 
-// Failures returns the first few failing runs. p must come directly from [Sweep.RunShard], because
+// Failures returns the first few failing runs. p must come directly from [Campaign.RunShard], because
 // a result that was decoded from JSON has only the seeds of its runs.
 func (p *ShardResult) Failures() []*executor.Result { return p.runsOf(firstFew(p.Failed)) }
 
 // record adds r, the run of the seed at offset n. It keeps the whole run only if a summary may show
-// it: the sweep's first run, the first few failing and undecided runs, and the first run of each
+// it: the campaign's first run, the first few failing and undecided runs, and the first run of each
 // mechanism. Runs must be recorded in the order of their seeds, so that the runs kept are the
 // first.
 func (p *ShardResult) record(n int, r *executor.Result) {
@@ -207,7 +207,7 @@ func (p *ShardResult) sort() {
 func firstFew(seeds []uint64) []uint64 { return seeds[:min(len(seeds), maxFailures)] }
 
 // shown returns the seeds whose complete runs the summary of p includes. A seed may occur more than
-// once. first is the sweep's first seed.
+// once. first is the campaign's first seed.
 func (p *ShardResult) shown(first uint64) []uint64 {
 	var seeds []uint64
 	if _, ran := p.Hashes[0]; ran {
@@ -230,7 +230,7 @@ func (p *ShardResult) runsOf(seeds []uint64) []*executor.Result {
 }
 
 // summary converts p to a Summary, whose verdict is not yet set. p must be sorted, and p.runs must
-// have the runs of all seeds that p.shown returns. first is the scenario of the sweep's first seed.
+// have the runs of all seeds that p.shown returns. first is the scenario of the campaign's first seed.
 func (p *ShardResult) summary(first scenario.Scenario) *Summary {
 	s := &Summary{
 		Base:           first,

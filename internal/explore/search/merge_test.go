@@ -20,7 +20,7 @@ func merge(first scenario.Scenario, shards []*ShardResult) *Summary {
 	return all.summary(first)
 }
 
-func TestSweepSumsEvidence(t *testing.T) {
+func TestCampaignSumsEvidence(t *testing.T) {
 	contended := history.Events{
 		{At: 1, Lock: "a", Op: history.OpAcquire, Phase: history.Invoke},
 		{At: 2, Lock: "a", Op: history.OpAcquire, Phase: history.OK, Grant: 1},
@@ -30,7 +30,7 @@ func TestSweepSumsEvidence(t *testing.T) {
 	}
 	alone := contended[:2]
 	// Each history is a shard, whose properties travel as JSON.
-	sweep := func(histories ...history.Events) *Summary {
+	campaign := func(histories ...history.Events) *Summary {
 		var shards []*ShardResult
 		for n, h := range histories {
 			shard := NewShardResult()
@@ -51,11 +51,11 @@ func TestSweepSumsEvidence(t *testing.T) {
 		s.conclude()
 		return s
 	}
-	s := sweep(alone, contended, contended)
+	s := campaign(alone, contended, contended)
 	if counts := s.Properties[0].Counts(); s.Verdict != verdict.OK || s.UndecidedCount != 0 || counts != "checked 2" {
 		t.Errorf("with evidence in two of three seeds: %v, %d undecided, %s", s.Verdict, s.UndecidedCount, counts)
 	}
-	if s := sweep(alone, alone); s.Verdict != verdict.Unknown || s.Vacuous == "" {
+	if s := campaign(alone, alone); s.Verdict != verdict.Unknown || s.Vacuous == "" {
 		t.Errorf("without evidence: %v (%q)", s.Verdict, s.Vacuous)
 	}
 }
@@ -91,7 +91,7 @@ func TestMergeKeepsUndecidedRuns(t *testing.T) {
 	}
 }
 
-// A sweep that stops early may leave gaps.
+// A campaign that stops early may leave gaps.
 func TestMergeFindsGaps(t *testing.T) {
 	for _, c := range []struct {
 		ran  []int

@@ -1,6 +1,6 @@
 package search
 
-// This file lets several processes share a sweep. Each process runs shards, which are ranges of
+// This file lets several processes share a campaign. Each process runs shards, which are ranges of
 // consecutive seeds, with RunShard. One process adds up their results with ShardResult.Add, and
 // passes the sum to Merge.
 
@@ -11,17 +11,17 @@ import (
 	"slices"
 )
 
-// RunShard runs one shard of the sweep: the given number of seeds, beginning with the seed
-// sw.First+from. If ctx ends before all of them have run, RunShard returns no result, and
+// RunShard runs one shard of the campaign: the given number of seeds, beginning with the seed
+// cp.First+from. If ctx ends before all of them have run, RunShard returns no result, and
 // context.Cause(ctx) as the error.
-func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, error) {
-	if err := sw.validate(); err != nil {
+func (cp Campaign) RunShard(ctx context.Context, from, seeds int) (*ShardResult, error) {
+	if err := cp.validate(); err != nil {
 		return nil, err
 	}
-	if from < 0 || seeds < 1 || from > sw.Seeds-seeds {
-		return nil, fmt.Errorf("%d seeds from offset %d are outside a sweep of %d", seeds, from, sw.Seeds)
+	if from < 0 || seeds < 1 || from > cp.Seeds-seeds {
+		return nil, fmt.Errorf("%d seeds from offset %d are outside a campaign of %d", seeds, from, cp.Seeds)
 	}
-	p, err := sw.runWorkers(ctx, &seedQueue{next: from, limit: from + seeds, round: 1})
+	p, err := cp.runWorkers(ctx, &seedQueue{next: from, limit: from + seeds, round: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -31,13 +31,13 @@ func (sw Sweep) RunShard(ctx context.Context, from, seeds int) (*ShardResult, er
 	return p, nil
 }
 
-// TooManyStuck reports whether a sweep should stop after the given number of stuck runs. It lets a
-// caller that hands out shards apply the same limit as [Sweep.Run].
+// TooManyStuck reports whether a campaign should stop after the given number of stuck runs. It lets a
+// caller that hands out shards apply the same limit as [Campaign.Run].
 func TooManyStuck(stuck int) bool { return stuck >= maxStuck }
 
 // Differs compares two results of the same seeds, to detect a simulation that is not deterministic.
 // It returns the lowest seed whose trace hashes differ, with the hash in p and the other hash in o.
-// differs is false if there is no such seed. first is the sweep's first seed.
+// differs is false if there is no such seed. first is the campaign's first seed.
 //
 // Stuck runs are not compared, because their hashes depend on the speed of the host.
 func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other uint64, differs bool) {
@@ -56,32 +56,32 @@ func (p *ShardResult) Differs(o *ShardResult, first uint64) (seed, hash, other u
 	return seed, hash, other, differs
 }
 
-// Merge returns the summary of a sweep that was run in shards. shards is the sum of their results;
-// see [ShardResult.Add]. The summary is the same as [Sweep.Run] would return, except that
+// Merge returns the summary of a campaign that was run in shards. shards is the sum of their results;
+// see [ShardResult.Add]. The summary is the same as [Campaign.Run] would return, except that
 // Counters.Wall is the sum of the shards' times.
-func (sw Sweep) Merge(ctx context.Context, shards *ShardResult) (*Summary, error) {
-	if err := sw.validate(); err != nil {
+func (cp Campaign) Merge(ctx context.Context, shards *ShardResult) (*Summary, error) {
+	if err := cp.validate(); err != nil {
 		return nil, err
 	}
 	shards.sort()
-	// Rerun even if ctx has ended, because an interrupted sweep must still report its failures.
+	// Rerun even if ctx has ended, because an interrupted campaign must still report its failures.
 	// There are only a few runs to repeat, so they do not take long.
-	if err := sw.rerun(context.WithoutCancel(ctx), shards); err != nil {
+	if err := cp.rerun(context.WithoutCancel(ctx), shards); err != nil {
 		return nil, err
 	}
-	return sw.complete(ctx, shards, len(shards.Hashes) == sw.Seeds)
+	return cp.complete(ctx, shards, len(shards.Hashes) == cp.Seeds)
 }
 
 // rerun simulates again the runs that the summary of p shows but that p lacks, because a shard from
 // another process has only their seeds. It stores the runs in p. It returns an error if a run has a
 // different trace hash than it had in its shard, because it is then not the same run.
-func (sw *Sweep) rerun(ctx context.Context, p *ShardResult) error {
-	for _, seed := range p.shown(sw.First) {
+func (cp *Campaign) rerun(ctx context.Context, p *ShardResult) error {
+	for _, seed := range p.shown(cp.First) {
 		if p.runs[seed] != nil {
 			continue
 		}
-		n := int(seed - sw.First)
-		r, err := sw.runSeed(ctx, n)
+		n := int(seed - cp.First)
+		r, err := cp.runSeed(ctx, n)
 		if err != nil {
 			return err
 		}

@@ -15,13 +15,13 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// runShards runs a sweep in shards of the given size, and returns them in reverse order after a JSON
+// runShards runs a campaign in shards of the given size, and returns them in reverse order after a JSON
 // round trip.
-func runShards(t *testing.T, sw Sweep, size int) []*ShardResult {
+func runShards(t *testing.T, cp Campaign, size int) []*ShardResult {
 	t.Helper()
 	var shards []*ShardResult
-	for from := 0; from < sw.Seeds; from += size {
-		p, err := sw.RunShard(t.Context(), from, min(size, sw.Seeds-from))
+	for from := 0; from < cp.Seeds; from += size {
+		p, err := cp.RunShard(t.Context(), from, min(size, cp.Seeds-from))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,12 +53,12 @@ func TestShardsMergeToSameSummary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sw := Sweep{Subject: subject, Base: fixture.Short(t, name, "all"), First: 31, Seeds: 70, Workers: 2, Shrink: true}
-		want, err := sw.Run(t.Context())
+		cp := Campaign{Subject: subject, Base: fixture.Short(t, name, "all"), First: 31, Seeds: 70, Workers: 2, Shrink: true}
+		want, err := cp.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := sw.Merge(t.Context(), mergedOf(runShards(t, sw, 16)...))
+		got, err := cp.Merge(t.Context(), mergedOf(runShards(t, cp, 16)...))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,24 +70,24 @@ func TestShardsMergeToSameSummary(t *testing.T) {
 }
 
 func TestShardHashMismatch(t *testing.T) {
-	sw := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 5, Seeds: 4}
-	a, b := runShards(t, sw, 4)[0], runShards(t, sw, 4)[0]
-	if _, _, _, differs := a.Differs(b, sw.First); differs {
+	cp := Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 5, Seeds: 4}
+	a, b := runShards(t, cp, 4)[0], runShards(t, cp, 4)[0]
+	if _, _, _, differs := a.Differs(b, cp.First); differs {
 		t.Error("two runs of the same seeds differ")
 	}
 	b.Hashes[3]++
 	b.Hashes[2]++
-	if seed, hash, other, differs := a.Differs(b, sw.First); !differs || seed != 7 || other != hash+1 {
+	if seed, hash, other, differs := a.Differs(b, cp.First); !differs || seed != 7 || other != hash+1 {
 		t.Errorf("differs %v: seed %d, %x and %x", differs, seed, hash, other)
 	}
-	if _, err := sw.Merge(t.Context(), mergedOf(b)); err != nil {
+	if _, err := cp.Merge(t.Context(), mergedOf(b)); err != nil {
 		t.Errorf("seeds 7 and 8 are not rerun, so Merge should succeed: %v", err)
 	}
 	b.Hashes[0]++
-	if _, err := sw.Merge(t.Context(), mergedOf(b)); err == nil {
+	if _, err := cp.Merge(t.Context(), mergedOf(b)); err == nil {
 		t.Error("Merge accepted a wrong hash for the first seed")
 	}
-	if _, err := sw.RunShard(t.Context(), 3, 2); err == nil {
+	if _, err := cp.RunShard(t.Context(), 3, 2); err == nil {
 		t.Error("RunShard accepted seeds beyond the last")
 	}
 }

@@ -22,8 +22,8 @@ import (
 const (
 	// shrinkBudget is the limit when a single run is shrunk.
 	shrinkBudget = 600
-	// sweepShrinkBudget is the limit for each of the several runs that a sweep may shrink.
-	sweepShrinkBudget = 400
+	// campaignShrinkBudget is the limit for each of the several runs that a campaign may shrink.
+	campaignShrinkBudget = 400
 )
 
 // Shrink searches for the smallest scenario that fails in the same way as r, which must be a
@@ -184,7 +184,7 @@ func shrinkVariant(s scenario.Scenario, try func(scenario.Scenario) bool) {
 	}
 	for i := range min(len(s.World.Clients), s.Clients, fewClients) {
 		steps = append(steps,
-			func(v *scenario.Variant) { v.Clients[i].Profile = "" },
+			func(v *scenario.Variant) { v.Clients[i].Behavior = "" },
 			func(v *scenario.Variant) { v.Clients[i].Reader = false },
 			func(v *scenario.Variant) { v.Clients[i].Distance = 0 })
 	}

@@ -19,7 +19,7 @@ import (
 // failing returns the first failing run of a subject.
 func failing(t testing.TB, subject string, faults string) *executor.Result {
 	t.Helper()
-	s := sweep(t, Sweep{Base: fixture.Default(t, subject, faults), First: 1, Seeds: 1000, StopAfter: 1})
+	s := campaign(t, Campaign{Base: fixture.Default(t, subject, faults), First: 1, Seeds: 1000, StopAfter: 1})
 	if len(s.Failures) == 0 {
 		t.Fatalf("%s does not fail in 1000 seeds", subject)
 	}
@@ -104,7 +104,7 @@ func TestShrinkInterrupted(t *testing.T) {
 func TestShrinkVariant(t *testing.T) {
 	s := fixture.Default(t, reference.Name, "none")
 	s.World = &scenario.Variant{Watch: true, ConflictReturnsCurrent: true, RevisionsPerKey: true, Retry: 1, WatchLag: 2, ScanSpread: 4, PreemptEvery: 3}
-	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Profile: scenario.Busy}}
+	s.World.Handshake, s.World.Clients = 4, []scenario.Client{{Distance: 5, Behavior: scenario.Busy}}
 	before := fmt.Sprint(*s.World)
 	var best scenario.Variant
 	// The failure needs a store with watches, whatever their lag.

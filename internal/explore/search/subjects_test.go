@@ -24,7 +24,7 @@ func TestFairReferencePassesAllFaults(t *testing.T) { passesAllFaults(t, referen
 func passesAllFaults(t *testing.T, subject subjects.Subject) {
 	t.Helper()
 	first := fixture.FirstSeed(t)
-	s := sweep(t, Sweep{Subject: subject, Base: fixture.Default(t, subject.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(400, 50)), Workers: 2})
+	s := campaign(t, Campaign{Subject: subject, Base: fixture.Default(t, subject.Name, "all"), First: first, Seeds: max(fullCoverageSeeds, fixture.Count(400, 50)), Workers: 2})
 	if s.Verdict != verdict.OK {
 		for _, p := range s.Properties {
 			t.Logf("%s: %s: %s", p.Name, p.Verdict, p.Detail)
@@ -46,7 +46,7 @@ func passesAllFaults(t *testing.T, subject subjects.Subject) {
 		{"failovers", int64(s.Latencies.Failover.Count())},
 	} {
 		if covered.count < int64(s.Seeds)/25 {
-			t.Errorf("%s: %d in %d seeds: the sweep proves little", covered.name, covered.count, s.Seeds)
+			t.Errorf("%s: %d in %d seeds: the campaign proves little", covered.name, covered.count, s.Seeds)
 		}
 	}
 	// Every promised property was checked at least once. Recovery needs other faults.
@@ -61,7 +61,7 @@ func passesAllFaults(t *testing.T, subject subjects.Subject) {
 func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 	slow.Simulation(t)
 	base := fixture.Default(t, reference.Name, "network,message")
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: 200, Workers: 2})
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: 200, Workers: 2})
 	if s.Verdict != verdict.OK || s.Coverage.Rejected < s.Seeds/25 {
 		t.Errorf("the verdict is %s, with %d rejected accesses in %d seeds", s.Verdict, s.Coverage.Rejected, s.Seeds)
 	}
@@ -70,7 +70,7 @@ func TestReferenceTokensFenceDelayedAccesses(t *testing.T) {
 
 func TestReferenceRecovers(t *testing.T) {
 	base := fixture.Default(t, reference.Name, "lost-write,remove-record,restore-record")
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: max(10, fixture.Count(60, 10)), Workers: 2})
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: base, First: fixture.FirstSeed(t), Seeds: max(10, fixture.Count(60, 10)), Workers: 2})
 	for _, name := range []string{verdict.Recovery, verdict.Progress} {
 		if p := property(t, s, name); p.Verdict != verdict.OK {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
@@ -78,7 +78,7 @@ func TestReferenceRecovers(t *testing.T) {
 	}
 }
 
-// caught sweeps until a run violates subject.Breaks, and returns that run and the number of seeds it
+// caught campaigns until a run violates subject.Breaks, and returns that run and the number of seeds it
 // took.
 func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (after int, r *executor.Result) {
 	t.Helper()
@@ -89,7 +89,7 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 		faults = string(fault.StaleRead)
 	}
 	for after < most {
-		s := sweep(t, Sweep{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
+		s := campaign(t, Campaign{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
 		after += s.Seeds
 		for _, f := range s.Failures {
 			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == verdict.Violation {
@@ -126,7 +126,7 @@ func TestEveryBrokenLockIsCaught(t *testing.T) {
 
 func TestExcessiveClockDriftBreaksExclusionNotFencing(t *testing.T) {
 	first := fixture.FirstSeed(t)
-	s := sweep(t, Sweep{
+	s := campaign(t, Campaign{
 		Base: light(fixture.Default(t, reference.Name, "clock-rate")), First: first, Seeds: max(20, fixture.Count(60, 50)), ClockRatePPM: 50_000, Workers: 2,
 	})
 	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.Violation {
@@ -146,11 +146,11 @@ func TestExcessiveClockDriftBreaksExclusionNotFencing(t *testing.T) {
 
 func TestLostWriteIsBlamedOnStore(t *testing.T) {
 	first := fixture.FirstSeed(t)
-	// Leave seed 2 to the long sweeps: its linearizability search uses the checker's whole budget.
+	// Leave seed 2 to the long campaigns: its linearizability search uses the checker's whole budget.
 	if os.Getenv(fixture.LongVariable) == "" {
 		first += 40
 	}
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: light(fixture.Default(t, reference.Name, "lost-write")), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: light(fixture.Default(t, reference.Name, "lost-write")), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
 	if s.Verdict != verdict.Violation || len(s.Failures) == 0 {
 		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
 	}
@@ -159,7 +159,7 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 			t.Errorf("seed %d blames the lock, not the store", f.Scenario.Seed)
 		}
 	}
-	honest := sweep(t, Sweep{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: first, Seeds: 10})
+	honest := campaign(t, Campaign{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: first, Seeds: 10})
 	if honest.Sample.Verdict.StoreContractBroken {
 		t.Error("StoreContractBroken is set, but the faults of \"all\" keep the contract")
 	}
@@ -173,7 +173,7 @@ func TestPauseAtRequestFindsNarrowRace(t *testing.T) {
 	slow.Simulation(t)
 	base := fixture.Default(t, "lease-from-reply", "pause")
 	base.Workload.Try = 1000
-	s := sweep(t, Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: max(200, fixture.Count(300, 10)), Workers: 2})
+	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(200, fixture.Count(300, 10)), Workers: 2})
 	atRequest := 0
 	for _, f := range s.Failures {
 		// If nobody holds the lock when the stale grant is returned, only its token shows it.
@@ -195,7 +195,7 @@ func TestPauseAtRequestFindsNarrowRace(t *testing.T) {
 // with five clients and a ttl of 10 s, on one core.
 func BenchmarkSimulate(b *testing.B) {
 	b.ReportAllocs()
-	s := sweep(b, Sweep{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
+	s := campaign(b, Campaign{Subject: reference.Subject(), Base: fixture.Default(b, reference.Name, "all"), First: 1, Seeds: b.N})
 	if s.Verdict == verdict.Violation {
 		b.Fatal(s.Properties)
 	}

@@ -1,6 +1,6 @@
 package search
 
-// This file has the summary of a sweep, and decides its verdict. Finding no violation is not enough
+// This file has the summary of a campaign, and decides its verdict. Finding no violation is not enough
 // for the verdict ok: the runs must also have put the lock to the test; see vacuous.
 
 import (
@@ -23,13 +23,13 @@ type Summary struct {
 	// Seeds is the number of runs that finished.
 	Seeds int
 	// Requested is the number of runs that were asked for. It is 0 if only a time budget limited
-	// the sweep.
+	// the campaign.
 	Requested int
-	// Groups has, for each scenario in Sweep.Rotation, the kinds of fault that the scenario
-	// injects. It is nil if the sweep has no rotation.
+	// Groups has, for each scenario in Campaign.Rotation, the kinds of fault that the scenario
+	// injects. It is nil if the campaign has no rotation.
 	Groups [][]fault.Effect
 	// Verdict is the worst verdict of all runs. It is unknown instead of ok if the runs were
-	// vacuous or the sweep was interrupted.
+	// vacuous or the campaign was interrupted.
 	Verdict verdict.Status
 	// Properties has the worst result of each property, with the property's evidence summed over
 	// all runs.
@@ -41,18 +41,18 @@ type Summary struct {
 	Latencies Latencies
 	// Counters has the total work and time of the runs.
 	Counters executor.Counters
-	// HashOfHashes is a hash of all trace hashes in the order of their seeds, so two sweeps with
-	// the same value made the same runs. It is 0 for a sweep that was interrupted or has Gaps.
+	// HashOfHashes is a hash of all trace hashes in the order of their seeds, so two campaigns with
+	// the same value made the same runs. It is 0 for a campaign that was interrupted or has Gaps.
 	HashOfHashes uint64
 	// Sample is the run of the first seed, or nil if that run did not finish.
 	Sample *executor.Result
-	// Failures has the first few failing runs, in the order of their seeds. With Sweep.Shrink, the
+	// Failures has the first few failing runs, in the order of their seeds. With Campaign.Shrink, the
 	// first element is replaced by the simplest shrunk run.
 	Failures []*executor.Result
 	// Failed is the total number of failing runs.
 	Failed int
-	// Gaps reports that the sweep did not finish some seeds below the highest seed that it
-	// finished. This happens when a sweep stops early while several workers are running.
+	// Gaps reports that the campaign did not finish some seeds below the highest seed that it
+	// finished. This happens when a campaign stops early while several workers are running.
 	Gaps bool
 	// Mechanisms lists the distinct ways in which runs failed, ordered by the first seed of each.
 	Mechanisms []Mechanism
@@ -114,9 +114,9 @@ func (s *Summary) conclude() {
 	}
 }
 
-// fullCoverageSeeds is the number of seeds from which a simulated sweep must also have met the
+// fullCoverageSeeds is the number of seeds from which a simulated campaign must also have met the
 // rarer situations that its scenario provokes: an expired lease, a notice of loss, and an
-// unanswered request. A smaller sweep could miss those by chance, so it need only show contention
+// unanswered request. A smaller campaign could miss those by chance, so it need only show contention
 // and a takeover.
 const fullCoverageSeeds = 50
 
@@ -190,7 +190,7 @@ func losesReplies(k fault.Effect) bool {
 	return false
 }
 
-// A Mechanism is one way in which a lock failed in a sweep. Failing runs have the same mechanism if
+// A Mechanism is one way in which a lock failed in a campaign. Failing runs have the same mechanism if
 // they violate the same property with the same cause, so that a report can show one run for each
 // bug instead of one for each seed.
 type Mechanism struct {
@@ -206,7 +206,7 @@ type Mechanism struct {
 	// Run is the run of the seed First. It is set only in a Summary.
 	Run *executor.Result `json:"-"`
 	// Shrunk is the smallest run that shrinking found to fail in the same way. It is nil unless
-	// Sweep.Shrink is set, and only the first few mechanisms of a sweep are shrunk.
+	// Campaign.Shrink is set, and only the first few mechanisms of a campaign are shrunk.
 	Shrunk *executor.Result `json:"-"`
 }
 

@@ -53,7 +53,7 @@ func TestSummaryVacuous(t *testing.T) {
 		"no lease abandoned":         {func(s *Summary) { s.Coverage.Expired, s.Base.Workload.Abandon = 0, 0 }, ""},
 		"all requests answered":      {func(s *Summary) { s.Counters.Indefinite = 0 }, "went unanswered"},
 		"nothing could be lost":      {func(s *Summary) { s.Counters.Indefinite, s.Base.Kinds = 0, kinds("clock") }, ""},
-		"small sweep":                {func(s *Summary) { s.Seeds, s.Coverage.Expired = fullCoverageSeeds-1, 0 }, ""},
+		"small campaign":             {func(s *Summary) { s.Seeds, s.Coverage.Expired = fullCoverageSeeds-1, 0 }, ""},
 		"single live run":            {func(s *Summary) { s.Seeds, s.Base.Backend, s.Coverage.Expired = 1, "nats", 0 }, "no lease expired"},
 		"a bucket expires by itself": {func(s *Summary) { s.Sample.Params.Promises.RenewalOff, s.Coverage.Expired = false, 0 }, ""},
 	} {
@@ -97,12 +97,12 @@ func TestSummaryVerdict(t *testing.T) {
 	}
 }
 
-// causes sweeps a few seeds and returns the causes of the violations of mutual exclusion.
+// causes campaigns a few seeds and returns the causes of the violations of mutual exclusion.
 func causes(t *testing.T, subject, faults string, clients, seeds int) []string {
 	t.Helper()
 	base := fixture.Default(t, subject, faults)
 	base.Clients = clients
-	s := sweep(t, Sweep{Base: base, First: 1, Seeds: seeds, Workers: 2})
+	s := campaign(t, Campaign{Base: base, First: 1, Seeds: seeds, Workers: 2})
 	failed := 0
 	var all []string
 	for _, m := range s.Mechanisms {
@@ -138,7 +138,7 @@ func TestMechanismCauses(t *testing.T) {
 
 func TestMechanismsAreShrunk(t *testing.T) {
 	slow.Simulation(t)
-	s := sweep(t, Sweep{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
+	s := campaign(t, Campaign{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
 	if len(s.Mechanisms) < 2 {
 		t.Fatalf("%d mechanisms", len(s.Mechanisms))
 	}

@@ -100,7 +100,7 @@ func (x *excerpt) hasClient(client int) bool {
 	return len(x.clients) == 0 || client == fault.Store || slices.Contains(x.clients, client)
 }
 
-// lockName matches the names that the harness gives to locks.
+// lockName matches the names that Lockproof gives to locks.
 var lockName = regexp.MustCompile(`lock-\d{1,6}\b`)
 
 // hasRequest reports whether a request belongs to the excerpt. That of a bystander does unless it

@@ -11,7 +11,7 @@ import (
 
 // A Line is a request with its reply, or an event of the history.
 type Line struct {
-	Kind Kind
+	Kind LineKind
 	// At is when it took effect: for a request, when the server got it.
 	At time.Duration
 	// Client is the index of a client or fault.Store.
@@ -45,12 +45,12 @@ type Line struct {
 	until   time.Duration
 }
 
-// Kind says what a Line shows.
-type Kind int
+// LineKind says what a Line shows.
+type LineKind int
 
 // The kinds of lines.
 const (
-	Event Kind = iota
+	Event LineKind = iota
 	Request
 	Symptom // what the checker concluded
 )

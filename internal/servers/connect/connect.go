@@ -28,8 +28,8 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Kind is a backend that can be opened by name.
-type Kind struct {
+// A Backend is a store that can be opened by name.
+type Backend struct {
 	// Name is the value of --backend. Package testbed uses the same names.
 	Name string
 	// Server is the help text for Options.Server.
@@ -98,12 +98,12 @@ func (e Endpoint) dialer() *net.Dialer {
 const defaultNamespace = "locks"
 
 // All returns the backends.
-func All() []Kind {
-	return []Kind{fileKind, natsKind, dynamodbKind, etcdKind, kubernetesKind, mongodbKind, postgresKind, redisKind}
+func All() []Backend {
+	return []Backend{fileBackend, natsBackend, dynamodbBackend, etcdBackend, kubernetesBackend, mongodbBackend, postgresBackend, redisBackend}
 }
 
 // Find returns the backend with the given name.
-func Find(name string) (Kind, error) {
+func Find(name string) (Backend, error) {
 	var names []string
 	for _, k := range All() {
 		if k.Name == name {
@@ -111,7 +111,7 @@ func Find(name string) (Kind, error) {
 		}
 		names = append(names, k.Name)
 	}
-	return Kind{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
+	return Backend{}, fmt.Errorf("unknown backend %q; available: %s", name, strings.Join(names, ", "))
 }
 
 func (o Options) namespace() string { return cmp.Or(o.Namespace, defaultNamespace) }
@@ -151,7 +151,7 @@ type closableStore interface {
 	Close()
 }
 
-// withClient turns the result of opening a store into that of Kind.Open. The client is
+// withClient turns the result of opening a store into that of Backend.Open. The client is
 // closed with the store, or immediately if err is not nil.
 func withClient(closeClient func(), store closableStore, err error) (lock.Store, func(), error) {
 	if err != nil {
@@ -164,7 +164,7 @@ func withClient(closeClient func(), store closableStore, err error) (lock.Store,
 	}, nil
 }
 
-var fileKind = Kind{
+var fileBackend = Backend{
 	Name: "file", Server: "not used", Namespace: "an existing directory on a local disk; required",
 	Open: func(_ context.Context, o Options) (lock.Store, func(), error) {
 		if o.Server != "" {

@@ -16,7 +16,7 @@ import (
 // DynamoDBVariable is the environment variable that holds the URL of a DynamoDB endpoint.
 const DynamoDBVariable = "LOCKPROOF_DYNAMODB_ENDPOINT"
 
-var dynamodbKind = Kind{
+var dynamodbBackend = Backend{
 	Name: "dynamodb", Server: "an endpoint such as http://127.0.0.1:8000; default that of AWS_REGION", Variable: DynamoDBVariable,
 	Namespace: `a table; default "` + defaultNamespace + `"`, Open: openDynamoDB,
 }

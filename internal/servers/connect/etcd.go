@@ -23,7 +23,7 @@ import (
 // EtcdVariable is the environment variable that holds comma-separated etcd endpoints.
 const EtcdVariable = "ETCDCTL_ENDPOINTS"
 
-var etcdKind = Kind{
+var etcdBackend = Backend{
 	Name: "etcd", Server: "endpoints, as for etcdctl; credentials come from ETCDCTL_* variables", Variable: EtcdVariable,
 	Namespace: `a key prefix, followed by a slash; default "lockproof"`, Open: openEtcd,
 }

@@ -12,7 +12,7 @@ import (
 // KubernetesVariable is the environment variable that lists kubeconfig files.
 const KubernetesVariable = "KUBECONFIG"
 
-var kubernetesKind = Kind{
+var kubernetesBackend = Backend{
 	Name: "kubernetes", Server: "a kubeconfig file; default that of kubectl, or the pod's service account", Variable: KubernetesVariable,
 	Namespace: "an existing namespace; default that of the context", Open: openKubernetes,
 }

@@ -23,7 +23,7 @@ const (
 	MongoDatabase = "lockproof"
 )
 
-var mongodbKind = Kind{
+var mongodbBackend = Backend{
 	Name: "mongodb", Server: "a connection string", Variable: MongoDBVariable,
 	Namespace: `a collection, or DATABASE.COLLECTION; default "` + MongoDatabase + "." + defaultNamespace + `"`, Open: openMongoDB,
 }

@@ -14,7 +14,7 @@ import (
 // NATSVariable is the environment variable that holds comma-separated NATS URLs.
 const NATSVariable = "NATS_URL"
 
-var natsKind = Kind{
+var natsBackend = Backend{
 	Name: "nats", Server: "URLs separated by commas, with user and password if needed", Variable: NATSVariable,
 	Namespace: `a key-value bucket; default "` + defaultNamespace + `"`, Open: openNATS,
 }

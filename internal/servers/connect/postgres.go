@@ -20,7 +20,7 @@ const PostgresVariable = "LOCKPROOF_POSTGRES_URL"
 // The pool opens connections only when they are needed.
 const postgresPoolSize = 16
 
-var postgresKind = Kind{
+var postgresBackend = Backend{
 	Name: "postgres", Server: "a connection string; default PGHOST and the other variables of psql", Variable: PostgresVariable,
 	Namespace: `a table, or SCHEMA.TABLE; default "` + defaultNamespace + `"`, Open: openPostgres,
 }

@@ -20,7 +20,7 @@ const RedisVariable = "LOCKPROOF_REDIS_URL"
 // SDK's pool dials only once a second. It opens connections only when they are needed.
 const redisPoolSize = 1000
 
-var redisKind = Kind{
+var redisBackend = Backend{
 	Name: "redis", Server: "a URL, with user and password if needed", Variable: RedisVariable,
 	Namespace: `a key prefix, followed by a colon; default "lockproof"`, Open: openRedis,
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// Combined returns the reference lock with features that are drawn for each run, so that a sweep
+// Combined returns the reference lock with features that are drawn for each run, so that a campaign
 // tries them together. Besides the usual properties, it checks claims of the API through
 // subjects.Oracle.
 func Combined() subjects.Subject {

@@ -106,7 +106,7 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 // which play may inject a clock offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
-	return b.lab.Run(ctx, executor.Script{
+	return b.lab.Run(ctx, executor.RunSpec{
 		Subject:  t.Subject,
 		Scenario: t.scenario(n),
 		Skewed:   skewed,

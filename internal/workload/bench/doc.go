@@ -9,7 +9,7 @@
 //     setting.go, advice.go).
 //   - [Peers] compares several locks on one server (peers.go).
 //
-// Every benchmark runs as an [executor.Script]. It therefore has the same clients, proxies and
+// Every benchmark runs as an [executor.RunSpec]. It therefore has the same clients, proxies and
 // faults as a run of locksim, works in the simulator as well as on a real server, and has its
 // history checked for mutual exclusion.
 //

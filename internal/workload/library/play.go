@@ -56,7 +56,7 @@ func Play(
 		r = p.result(false)
 		return p.err
 	}
-	err := lab.Run(ctx, executor.Script{
+	err := lab.Run(ctx, executor.RunSpec{
 		Subject:     subject,
 		Scenario:    s,
 		Placement:   at,
@@ -113,13 +113,13 @@ func (p *player) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {
 		switch {
 		case status(a).Unreleased:
-			return script.Lease{Phase: script.PhaseUnreleased, Shared: shared(a)}
+			return script.Lease{State: script.LeaseUnreleased, Shared: shared(a)}
 		case p.stale(a):
-			return script.Lease{Phase: script.PhaseStale, Shared: shared(a)}
+			return script.Lease{State: script.LeaseStale, Shared: shared(a)}
 		case holding(a):
-			return script.Lease{Phase: script.PhaseHolding, Shared: shared(a)}
+			return script.Lease{State: script.LeaseHolding, Shared: shared(a)}
 		case waiting(a):
-			return script.Lease{Phase: script.PhaseWaiting, Shared: shared(a)}
+			return script.Lease{State: script.LeaseWaiting, Shared: shared(a)}
 		}
 		return script.Lease{}
 	}

@@ -227,14 +227,14 @@ func (p *player) burst(o subjects.Options) {
 	// and waits, because the player's own must not run on several tasks.
 	turn := func(client int) {
 		k := p.Start(client, p.locks[0], o)
-		returned := p.Until(timeout, func() bool { return k.Status().Phase != executor.Waiting })
+		returned := p.Until(timeout, func() bool { return k.Status().State != executor.Waiting })
 		switch {
 		case !returned:
 		case k.Granted():
 			granted.Add(1)
 			p.Sleep(p.Random(burstHold))
 			k.Call(history.OpRelease)
-			returned = p.Until(timeout, func() bool { return k.Status().Phase == executor.Done })
+			returned = p.Until(timeout, func() bool { return k.Status().State == executor.Done })
 		case !errors.Is(k.Err(), lock.ErrHeld):
 			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)

@@ -18,20 +18,20 @@ import (
 // status returns the status of a. A nil acquire, which a halted player returns, counts as failed.
 func status(a *executor.Acquisition) executor.Status {
 	if a == nil {
-		return executor.Status{Phase: executor.Done}
+		return executor.Status{State: executor.Done}
 	}
 	return a.Status()
 }
 
 // waiting reports whether the acquire has not returned yet, or will be repeated.
-func waiting(a *executor.Acquisition) bool { return status(a).Phase == executor.Waiting }
+func waiting(a *executor.Acquisition) bool { return status(a).State == executor.Waiting }
 
 // holding reports whether the acquire was granted, and no release has begun. The lease may have
 // ended.
-func holding(a *executor.Acquisition) bool { return status(a).Phase == executor.Holding }
+func holding(a *executor.Acquisition) bool { return status(a).State == executor.Holding }
 
 // open reports whether the acquire is waiting, holding, or being released.
-func open(a *executor.Acquisition) bool { return status(a).Phase != executor.Done }
+func open(a *executor.Acquisition) bool { return status(a).State != executor.Done }
 
 // busy reports whether the acquire, or a call on its lease, has not returned.
 func busy(a *executor.Acquisition) bool { return status(a).Busy }

@@ -91,7 +91,7 @@ func (p *player) queryLeases() {
 	p.grants = grants
 	for _, a := range p.all {
 		s := a.Status()
-		if s.Phase != executor.Holding || s.Busy {
+		if s.State != executor.Holding || s.Busy {
 			continue
 		}
 		// The script Hold is the one that measures whether leases are fixed, so it must assume that

@@ -91,12 +91,12 @@ func TestDeterminismOfResults(t *testing.T) {
 // each group of faults and each breach of the store's contract, and every broken lock.
 func TestDeterminismOfFullRuns(t *testing.T) {
 	slow.Simulation(t)
-	type sweep struct {
+	type campaign struct {
 		subject, faults string
 		seeds           uint64
 		clients, locks  int // 0 for the default
 	}
-	sweeps := []sweep{
+	campaigns := []campaign{
 		{"reference", "all", 8, 0, 0},
 		{"reference", "all", 2, 12, 0},
 		{"reference", "all", 2, 6, 4},
@@ -109,14 +109,14 @@ func TestDeterminismOfFullRuns(t *testing.T) {
 		"none", "clock", "network", "process", "store",
 		"stale-read", "lost-write", "foreign-record", "remove-record", "restore-record", "refuse",
 	} {
-		sweeps = append(sweeps, sweep{"reference", faults, 2, 0, 0})
+		campaigns = append(campaigns, campaign{"reference", faults, 2, 0, 0})
 	}
 	for _, subject := range registry.All() {
 		if subject.Breaks != "" {
-			sweeps = append(sweeps, sweep{subject.Name, "all", 2, 0, 0})
+			campaigns = append(campaigns, campaign{subject.Name, "all", 2, 0, 0})
 		}
 	}
-	for _, c := range sweeps {
+	for _, c := range campaigns {
 		t.Run(c.subject+"/"+c.faults, func(t *testing.T) {
 			s := fixture.Default(t, c.subject, c.faults)
 			s.Clients, s.Locks = c.clients, c.locks

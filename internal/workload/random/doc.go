@@ -7,7 +7,7 @@
 // Start with [Run] in random.go. workload.go has what the clients do, and prologue.go the fixed
 // script with which a live run begins. check.go gives a run its verdict, cause.go finds out how two
 // clients came to hold a lock at once, and setup.go tells a wrong set-up from a bug in the lock.
-// Package explore/search builds on this package: it runs many seeds, which is called a sweep, and
+// Package explore/search builds on this package: it runs many seeds, which is called a campaign, and
 // shrinks a scenario that fails.
 //
 // # Terms
@@ -16,7 +16,7 @@
 //   - A turn is one round of a client: it acquires a lock, holds it, and releases it.
 //   - A writer holds a lock in exclusive mode, and a reader in shared mode.
 //   - The record of a lock is its entry in the store.
-//   - A profile is a way in which one client departs from the usual turns; see [scenario.Profile].
+//   - A behavior is a way in which one client departs from the usual turns; see [scenario.Behavior].
 //   - A program is a subject whose clients are separate processes, which the executor queries about
 //     their leases. An external subject is a program, or a library that connects to the server by
 //     itself.

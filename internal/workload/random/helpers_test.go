@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// sweep runs s, by default with the subject that it names, and fails the test on an error.
-func sweep(t testing.TB, s search.Sweep) *search.Summary {
+// campaign runs s, by default with the subject that it names, and fails the test on an error.
+func campaign(t testing.TB, s search.Campaign) *search.Summary {
 	t.Helper()
 	if s.Subject.New == nil {
 		s.Subject = fixture.Subject(t, s.Base)

@@ -83,9 +83,9 @@ func (g *generator) takeReleasedLock() *executor.Acquisition {
 		// call overlaps the try, even if they only share a timestamp.
 		g.Sleep(time.Millisecond)
 		try := g.Start(1, g.locks[0], subjects.Options{Try: true})
-		g.Until(g.acquireTimeout(), func() bool { return try.Status().Phase != executor.Waiting })
+		g.Until(g.acquireTimeout(), func() bool { return try.Status().State != executor.Waiting })
 		g.Sleep(time.Millisecond)
-		if try.Status().Phase != executor.Done {
+		if try.Status().State != executor.Done {
 			return try
 		}
 	}

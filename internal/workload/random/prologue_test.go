@@ -36,25 +36,25 @@ func plainLive(p plain) subjects.Subject {
 	return subject
 }
 
-// sweepLive sweeps live runs on the memory store in virtual time, with a ttl of 100ms. The phase with
+// campaignLive runs a campaign of live runs on the memory store in virtual time, with a ttl of 100ms. The phase with
 // random faults is too short to matter.
-func sweepLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*search.Summary, error) {
+func campaignLive(t *testing.T, subject subjects.Subject, faults string, seeds int) (*search.Summary, error) {
 	t.Helper()
-	return sweepLiveWithTTL(t, subject, faults, seeds, 100*time.Millisecond)
+	return campaignLiveWithTTL(t, subject, faults, seeds, 100*time.Millisecond)
 }
 
-func sweepLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *search.Summary, err error) {
+func campaignLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, seeds int, ttl time.Duration) (s *search.Summary, err error) {
 	t.Helper()
 	base := scenario.Scenario{
 		Subject: subject.Name, Backend: "memory", Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(ttl), Duration: scenario.Duration(time.Millisecond),
 	}.WithDefaults()
 	synctest.Test(t, func(t *testing.T) {
-		s, err = search.Sweep{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
+		s, err = search.Campaign{Subject: subject, Base: base, Backends: []backend.Kind{backend.Memory()}, First: 1, Seeds: seeds}.Run(t.Context())
 	})
 	return s, err
 }
 
-// slowStart is a lock whose first acquire takes longer than a whole run of sweepLive.
+// slowStart is a lock whose first acquire takes longer than a whole run of campaignLive.
 type slowStart struct {
 	subjects.Locker
 	ready time.Time
@@ -84,7 +84,7 @@ func TestPrologueFindsBugsInEverySeed(t *testing.T) {
 		"ignores failed renewals": {endless, "lose-request", seeds},
 		"and starts slowly":       {late, "lose-request", seeds},
 	} {
-		s, err := sweepLive(t, c.subject, c.faults, seeds)
+		s, err := campaignLive(t, c.subject, c.faults, seeds)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -159,7 +159,7 @@ func TestPrologueReleasesLate(t *testing.T) {
 		verdict.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
 		verdict.LossNotice:      wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return noticeless{l} }),
 	} {
-		s, err := sweepLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
+		s, err := campaignLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
 		switch {
 		case err != nil:
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func TestPrologueTriesReleasedLock(t *testing.T) {
 		0:     correct,
 		seeds: wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return leaking{l} }),
 	} {
-		s, err := sweepLive(t, subject, "none", seeds)
+		s, err := campaignLive(t, subject, "none", seeds)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -204,7 +204,7 @@ func TestPrologueTriesReleasedLock(t *testing.T) {
 }
 
 func TestPrologueHasReader(t *testing.T) {
-	s, err := sweepLive(t, reference.Subject(), "none", 1)
+	s, err := campaignLive(t, reference.Subject(), "none", 1)
 	if err != nil {
 		t.Fatal(err)
 	}

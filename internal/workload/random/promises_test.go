@@ -84,12 +84,12 @@ func TestPromisesDecideVerdict(t *testing.T) {
 			subject := c.lock.subject(c.promises)
 			base := fixture.Default(t, subject.Name, c.faults)
 			base.Workload.Spread = 0 // the promises hold only for these settings
-			sw := search.Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
+			cp := search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
 			if c.broken != "" {
-				sw.StopAfter = 20             // the first may break something else
-				sw.Seeds = max(sw.Seeds, 400) // the rarest shows in about one seed of 25
+				cp.StopAfter = 20             // the first may break something else
+				cp.Seeds = max(cp.Seeds, 400) // the rarest shows in about one seed of 25
 			}
-			s := sweep(t, sw)
+			s := campaign(t, cp)
 			if c.broken != "" {
 				if p := property(t, s, c.broken); p.Verdict != verdict.Violation {
 					t.Errorf("%s is %s in %d runs: %s", c.broken, p.Verdict, s.Seeds, p.Detail)
@@ -113,7 +113,7 @@ func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
 	base := fixture.Default(t, "early-takeover", "pause")
 	subject := fixture.Subject(t, base)
 	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
-	s := sweep(t, search.Sweep{Subject: subject, Base: base, First: 1, Seeds: 20, Workers: 2})
+	s := campaign(t, search.Campaign{Subject: subject, Base: base, First: 1, Seeds: 20, Workers: 2})
 	overlap := property(t, s, verdict.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != verdict.Violation || !overlap.Informational {
 		t.Errorf("%d of %d runs failed; mutual exclusion is %s", s.Failed, s.Seeds, overlap.Verdict)

@@ -102,15 +102,15 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	for i := range s.Locks {
 		p.locks = append(p.locks, "lock-"+strconv.Itoa(i))
 	}
-	script := executor.Script{Subject: subject, Scenario: s, Cold: true, Log: world.LogNothing, Play: p.play}
+	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogNothing, Play: p.play}
 	if rn.LogRequests {
-		script.Log = world.LogCalls
+		spec.Log = world.LogCalls
 	}
 	lab := executor.Lab{Backends: rn.Backends, StuckAfter: rn.StuckAfter}
-	switch err := errors.Join(lab.Run(ctx, script), lab.Close()); {
+	switch err := errors.Join(lab.Run(ctx, spec), lab.Close()); {
 	case errors.Is(err, sim.ErrStuck) && p.Driver != nil:
 		// The subject got stuck after play had begun, so play has recorded no result. This is a bug
-		// in the lock. It is reported as a violation, because an error would end a whole sweep.
+		// in the lock. It is reported as a violation, because an error would end a whole campaign.
 		p.result = p.Record(0, p.locks, true)
 		p.result.Stuck = err.Error()
 	case err != nil && (ctx.Err() == nil || p.result == nil):

@@ -32,8 +32,8 @@ const maxFixedLease = 70 * time.Second
 // the adapter or the settings, and not by the lock. Otherwise it returns nil. Where a symptom could
 // also be a bug in the lock, CheckSetup makes control runs on backends to find out which it is.
 //
-// properties are the results of r or, if r is one run of a sweep over many seeds, of the whole
-// sweep. If they include a violation of safety, CheckSetup returns nil, so that a set-up error
+// properties are the results of r or, if r is one run of a campaign over many seeds, of the whole
+// campaign. If they include a violation of safety, CheckSetup returns nil, so that a set-up error
 // never hides two concurrent holders. The one exception is a violation of lock-linearizability
 // alone, by a lock that promises a longer lease than the ttl.
 func CheckSetup(
@@ -67,7 +67,7 @@ func CheckSetup(
 		return nil
 	case r.Bypassed:
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
-			"connect only to the server address that the harness gives, or limit the faults to pause and crash", executor.ErrSetup)
+			"connect only to the server address that Lockproof gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
 		// Nothing worked. The warm-up of a control run fails with a set-up error if the lock cannot
 		// be acquired and released even without faults.
@@ -211,7 +211,7 @@ func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wai
 		return err
 	}
 	lab := executor.Lab{Backends: c.stores}
-	err = errors.Join(lab.Run(ctx, executor.Script{Subject: c.subject, Scenario: s, Cold: true, Play: play}), lab.Close())
+	err = errors.Join(lab.Run(ctx, executor.RunSpec{Subject: c.subject, Scenario: s, Cold: true, Play: play}), lab.Close())
 	if err != nil && !errors.Is(err, executor.ErrSetup) {
 		return control{}, nil
 	}

@@ -36,22 +36,22 @@ func TestSetupErrors(t *testing.T) {
 		"every release fails, even without faults: access denied": {releaseFailure: "access denied"},
 		"shortest_lease of 5s": {promises: history.Promises{ShortestLease: 5 * time.Second, NoRetake: true}},
 	} {
-		_, err := lock.sweep(t, "crash", 10)
+		_, err := lock.campaign(t, "crash", 10)
 		wantSetupError(t, err, cause)
 	}
 }
 
 func TestSetupErrorInShards(t *testing.T) {
-	sw := expiring{failure: "no such table"}.newSweep(t, "crash", 2)
+	cp := expiring{failure: "no such table"}.newCampaign(t, "crash", 2)
 	shards := search.NewShardResult()
-	for n := range sw.Seeds {
-		shard, err := sw.RunShard(t.Context(), n, 1)
+	for n := range cp.Seeds {
+		shard, err := cp.RunShard(t.Context(), n, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		shards.Add(shard)
 	}
-	_, err := sw.Merge(t.Context(), shards)
+	_, err := cp.Merge(t.Context(), shards)
 	wantSetupError(t, err, "no such table")
 }
 
@@ -115,7 +115,7 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 		"no expiry":        {expiring{lease: func(time.Duration) time.Duration { return time.Hour }}, verdict.Progress},
 		"no renewal":       {expiring{promises: history.Promises{RenewEvery: 400 * time.Millisecond}}, verdict.RenewalInterval},
 	} {
-		if s, err := c.lock.sweep(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != verdict.Violation {
+		if s, err := c.lock.campaign(t, "crash", 10); err != nil || property(t, s, c.broken).Verdict != verdict.Violation {
 			t.Errorf("%s: error %v, want a violation of %s", name, err, c.broken)
 		}
 	}
@@ -144,7 +144,7 @@ func TestSetupErrorsLive(t *testing.T) {
 		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.CASOnly(refusingStore{env.Store}) },
 		"does not follow the ttl":                func(env *subjects.Env) { env.Settings.TTL = time.Second },
 	} {
-		_, err := sweepLive(t, adapted(plainLive(plain{}), adapt), "lose-request", 1)
+		_, err := campaignLive(t, adapted(plainLive(plain{}), adapt), "lose-request", 1)
 		wantSetupError(t, err, cause)
 	}
 }

@@ -48,13 +48,13 @@ type expiringKey struct {
 	until  time.Duration
 }
 
-// sweep runs the lock with a ttl of 1s and the given faults.
-func (e expiring) sweep(t *testing.T, faults string, seeds int) (*search.Summary, error) {
+// campaign runs the lock with a ttl of 1s and the given faults.
+func (e expiring) campaign(t *testing.T, faults string, seeds int) (*search.Summary, error) {
 	t.Helper()
-	return e.newSweep(t, faults, seeds).Run(t.Context())
+	return e.newCampaign(t, faults, seeds).Run(t.Context())
 }
 
-func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep {
+func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Campaign {
 	t.Helper()
 	var key expiringKey
 	subject := subjects.Subject{
@@ -79,7 +79,7 @@ func (e expiring) newSweep(t *testing.T, faults string, seeds int) search.Sweep 
 		Subject: subject.Name, Kinds: fixture.Default(t, "", faults).Kinds, TTL: scenario.Duration(time.Second), Duration: scenario.Duration(12 * time.Second),
 	}.WithDefaults()
 	base.Workload.Parallel, base.Workload.Abandon = 0, 1000
-	return search.Sweep{Subject: subject, Base: base, First: 1, Seeds: seeds}
+	return search.Campaign{Subject: subject, Base: base, First: 1, Seeds: seeds}
 }
 
 // expiringClient is a program.Transport to one client, which has one lease at a time.
@@ -205,7 +205,7 @@ func TestProgramVerdicts(t *testing.T) {
 		"constant lease promise": {expiring{promises: promises{ShortestLease: 990 * time.Millisecond, NoRetake: true}}, "crash", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, err := c.lock.sweep(t, c.faults, slow.Size(12, 40))
+			s, err := c.lock.campaign(t, c.faults, slow.Size(12, 40))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -223,7 +223,7 @@ func TestProgramUncheckedPromises(t *testing.T) {
 	promises := history.Promises{GrantsFree: true, ShortestHold: time.Millisecond}
 	names := []string{verdict.NoSpuriousRefusal, verdict.LeaseKept}
 	for _, promises.Holders = range []int{1, 2} {
-		s, err := expiring{promises: promises}.sweep(t, "none", 1)
+		s, err := expiring{promises: promises}.campaign(t, "none", 1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -240,9 +240,9 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 		verdict.RenewalOff:          {RenewalOff: true},
 		verdict.LockLinearizability: {Release: history.ReleaseProvesGone},
 	} {
-		sw := expiring{promises: promises}.newSweep(t, "none", 1)
-		sw.Base.Workload.Abandon = 500
-		if p := property(t, sweep(t, sw), name); p.Verdict != verdict.NotApplicable || !p.Promised() {
+		cp := expiring{promises: promises}.newCampaign(t, "none", 1)
+		cp.Base.Workload.Abandon = 500
+		if p := property(t, campaign(t, cp), name); p.Verdict != verdict.NotApplicable || !p.Promised() {
 			t.Errorf("%s is %s: %s", name, p.Verdict, p.Detail)
 		}
 	}
@@ -250,14 +250,14 @@ func TestProgramPromisesWithoutEvidence(t *testing.T) {
 
 // The holder sleeps past the end of validity that it last reported, but by its own clock time is left.
 func TestProgramQueriedAfterSuspend(t *testing.T) {
-	sw := expiring{monotonic: true}.newSweep(t, "none", 5)
-	sw.FixedPlan, sw.Base.Clients, sw.Base.Duration = true, 2, 3*sw.Base.TTL
-	sw.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
-	sw.Base.Plan = fault.Plan{
+	cp := expiring{monotonic: true}.newCampaign(t, "none", 5)
+	cp.FixedPlan, cp.Base.Clients, cp.Base.Duration = true, 2, 3*cp.Base.TTL
+	cp.Base.Workload.ThinkMax = scenario.Duration(time.Millisecond)
+	cp.Base.Plan = fault.Plan{
 		{Effect: fault.Pause, Target: 1, Duration: 500 * time.Millisecond}, // so that c0 is the holder
 		{Effect: fault.Suspend, Trigger: fault.Trigger{Start: 600 * time.Millisecond}, Duration: 2 * time.Second},
 	}
-	s := sweep(t, sw)
+	s := campaign(t, cp)
 	if s.Failed != s.Seeds || property(t, s, verdict.MutualExclusion).Size < int64(time.Millisecond) {
 		t.Errorf("%d of %d seeds failed, want two holders in each, for more than an instant: %+v", s.Failed, s.Seeds, s.Mechanisms)
 	}

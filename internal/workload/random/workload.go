@@ -48,7 +48,7 @@ type worker struct {
 	client   *call.Client       // shared by all workers of the process
 	thread   *call.Thread       // makes this worker's calls, and records them in the history
 	rt       lock.Runtime       // the client's own clock, timers and goroutines
-	kind     scenario.Client    // what sets this client apart, such as its profile
+	kind     scenario.Client    // what sets this client apart, such as its behavior
 	workload *scenario.Workload // the probabilities and time limits of the choices
 	ttl      time.Duration      // the scenario's ttl
 }
@@ -71,7 +71,7 @@ func (g *generator) work(ctx context.Context, c *call.Client) {
 	w := g.newWorker(ctx, c)
 	// Some processes use their client from two or three goroutines. That needs the promise
 	// NoRetake, because otherwise one goroutine could be granted a lock that another already holds.
-	if g.promises.NoRetake && w.kind.Profile != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
+	if g.promises.NoRetake && w.kind.Behavior != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
 		for range 1 + c.Choose("parallel/tasks", 2) {
 			w.rt.Go(func() { g.newWorker(ctx, c).loop() })
 		}
@@ -81,7 +81,7 @@ func (g *generator) work(ctx context.Context, c *call.Client) {
 
 // do makes the call s, and returns the grant if the call yields one. It drops the error, because
 // the outcome is recorded in the history, where the checker judges it.
-func (w *worker) do(s call.Step) *call.Grant {
+func (w *worker) do(s call.Invocation) *call.Grant {
 	g, _ := w.thread.Do(w.ctx, s)
 	return g
 }
@@ -106,19 +106,19 @@ func (w *worker) coin(stream string) bool { return w.client.Choose(stream, 2) ==
 func (w *worker) anyLock() int { return int(w.client.Choose("lock", uint64(len(w.locks)))) }
 
 // loop takes turns until the client's process ends. Before each turn the worker thinks, that is, it
-// sleeps for a random time. The client's profile may change the longest time to think, and the kind
+// sleeps for a random time. The client's behavior may change the longest time to think, and the kind
 // of turn.
 func (w *worker) loop() {
 	for w.ctx.Err() == nil {
 		think := w.workload.ThinkMax.D()
 		turn := w.turn
-		switch w.kind.Profile {
+		switch w.kind.Behavior {
 		case scenario.Occasional:
 			think *= time.Duration(4 * w.scenario.Clients)
 		case scenario.Solitary:
 			turn = w.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
-			// These profiles are hasty, but only from shortly before the faults end, because their
+			// These behaviors are hasty, but only from shortly before the faults end, because their
 			// many turns would take too long to simulate for a whole run.
 			if w.Now() >= w.scenario.HasteAt() {
 				think = w.pace() / 2
@@ -135,7 +135,7 @@ func (w *worker) loop() {
 	}
 }
 
-// solitaryTurn is the turn of a client with the profile Solitary. The client acquires the lock that
+// solitaryTurn is the turn of a client with the behavior Solitary. The client acquires the lock that
 // matches its own index, and holds it for several ttls or until the lease is lost.
 func (w *worker) solitaryTurn() {
 	if g := w.acquire(w.client.Env().Client%len(w.locks), subjects.Options{Try: w.client.Role().TryOnly}); g != nil {
@@ -144,7 +144,7 @@ func (w *worker) solitaryTurn() {
 	}
 }
 
-// pace returns the time scale of hasty turns, the very short turns of some profiles (see
+// pace returns the time scale of hasty turns, the very short turns of some behaviors (see
 // hastyTurn). The scale is about one round trip of the client that is farthest from the store, so
 // that hasty clients change the record during most of that client's round trips. This tests whether
 // a distant client can keep its lease although the record keeps changing between its reads and its
@@ -155,8 +155,8 @@ func (w *worker) pace() time.Duration {
 	return max(w.scenario.World.MaxDistance()*3/2, w.ttl/shortest)
 }
 
-// hastyTurn is the very short turn of a client with a hasty profile (see pace). The client holds
-// the lock only for a moment. The profiles differ in how they wait: Impatient and ShortLived
+// hastyTurn is the very short turn of a client with a hasty behavior (see pace). The client holds
+// the lock only for a moment. The behaviors differ in how they wait: Impatient and ShortLived
 // clients give up soon, a CrashLooping client crashes soon, and a Busy client waits as in an
 // ordinary turn. A ShortLived client is also closed and opened anew after each turn.
 func (w *worker) hastyTurn() {
@@ -164,19 +164,19 @@ func (w *worker) hastyTurn() {
 	step := w.duration("hasty", w.pace())
 	o := subjects.Options{Try: w.client.Role().TryOnly, Shared: w.kind.Reader}
 	switch {
-	case w.kind.Profile == scenario.CrashLooping:
+	case w.kind.Behavior == scenario.CrashLooping:
 		w.rt.Go(func() {
 			_ = w.rt.Sleep(w.ctx, step)
-			w.do(call.Step{Op: history.OpCrash})
+			w.do(call.Invocation{Op: history.OpCrash})
 		})
-	case w.kind.Profile != scenario.Busy && !o.Try:
+	case w.kind.Behavior != scenario.Busy && !o.Try:
 		o.WaitLimit = step
 	}
 	if g := w.acquire(i, o); g != nil {
 		_ = w.rt.Sleep(g.Lease().Lost(), step/4)
 		w.release(g)
 	}
-	if w.kind.Profile == scenario.ShortLived {
+	if w.kind.Behavior == scenario.ShortLived {
 		w.close()
 	}
 }
@@ -190,21 +190,21 @@ func (w *worker) turn() {
 	}
 	i := w.anyLock()
 	if w.chance("inspect", w.workload.Inspect) {
-		w.do(call.Step{Op: history.OpInspect, Lock: w.locks[i]})
+		w.do(call.Invocation{Op: history.OpInspect, Lock: w.locks[i]})
 	}
 	o := subjects.Options{
 		Try:       w.chance("try", w.workload.Try) || w.client.Role().TryOnly,
 		NoRenewal: w.promises.RenewalOff && w.chance("abandon", w.workload.Abandon),
 		Shared:    w.kind.Reader || w.scenario.Readers && w.coin("shared"),
 	}
-	if w.kind.Profile == scenario.Hurried && !o.Try {
+	if w.kind.Behavior == scenario.Hurried && !o.Try {
 		o.WaitLimit = w.duration("hurry", w.ttl/2)
 	}
 	// If the lock has a Do method, which acquires, runs a function and releases, some of the turns
 	// without options use that method.
 	_, hasDo := w.client.Locker().(subjects.Doer)
 	if o == (subjects.Options{}) && w.chance("do", w.workload.Do) && hasDo {
-		s := w.acquireStep(i, o)
+		s := w.acquireInvocation(i, o)
 		s.Body = func(g *call.Grant) { w.hold(g, i, w.duration("hold", w.workload.HoldMax.D())) }
 		w.do(s)
 	} else if g := w.acquire(i, o); g != nil {
@@ -216,7 +216,7 @@ func (w *worker) turn() {
 // release, a downgrade or a crash, or by abandoning the lease after it has expired.
 func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
-	if w.kind.Profile == scenario.Lingering && w.coin("linger") {
+	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
 		hold += w.workload.HoldMax.D()
 	}
 	if i == 0 && w.overdue.Swap(false) {
@@ -242,21 +242,21 @@ func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 	}
 }
 
-// acquireStep returns the step that acquires lock i with the options o. A blocking acquire without
+// acquireInvocation returns the invocation that acquires lock i with the options o. A blocking acquire without
 // a wait limit is sometimes given a random limit.
-func (w *worker) acquireStep(i int, o subjects.Options) call.Step {
+func (w *worker) acquireInvocation(i int, o subjects.Options) call.Invocation {
 	if !o.Try && o.WaitLimit == 0 && w.chance("wait-limit", w.workload.WaitLimit) {
 		o.WaitLimit = w.duration("wait-limit/after", 2*w.ttl)
 	}
-	return call.Step{Op: history.OpAcquire, Lock: w.locks[i], Options: o}
+	return call.Invocation{Op: history.OpAcquire, Lock: w.locks[i], Options: o}
 }
 
 // acquire acquires lock i with the options o, and returns the grant, or nil if the lock was not
 // granted. It sometimes arranges for a blocking acquire to be canceled after a while.
 func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
-	s := w.acquireStep(i, o)
+	s := w.acquireInvocation(i, o)
 	switch {
-	case s.WaitLimit > 0 && w.kind.Profile == scenario.Impatient && w.coin("cancel"):
+	case s.WaitLimit > 0 && w.kind.Behavior == scenario.Impatient && w.coin("cancel"):
 		// Cancel the call instead of passing the limit to the lock, as a context's deadline would.
 		s.GiveUpAfter = s.WaitLimit
 		s.WaitLimit = 0
@@ -275,13 +275,13 @@ func (w *worker) release(g *call.Grant) {
 	// Query a program about its lease first. The query blocks while the program is paused, so the
 	// history does not show a release at a time at which the program cannot make one.
 	_ = g.Refresh(w.ctx)
-	w.do(call.Step{Op: history.OpRelease, Grant: g})
+	w.do(call.Invocation{Op: history.OpRelease, Grant: g})
 }
 
 // close closes the client and opens a new one. If the client's role is to exit after a close, its
 // process stays down for a random time.
 func (w *worker) close() {
-	s := call.Step{Op: history.OpClose}
+	s := call.Invocation{Op: history.OpClose}
 	if w.client.Role().ExitAfterClose {
 		s.Downtime = w.duration("exit/for", w.ttl)
 	}
@@ -291,7 +291,7 @@ func (w *worker) close() {
 // downgrade turns g, a writer's grant of lock i, into a reader's grant. It then holds the lock as a
 // reader for a while, and releases it.
 func (w *worker) downgrade(g *call.Grant, i int, o subjects.Options) {
-	reader, err := w.thread.Do(w.ctx, call.Step{Op: history.OpDowngrade, Grant: g, Options: o})
+	reader, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpDowngrade, Grant: g, Options: o})
 	if reader != nil {
 		w.hold(reader, i, w.duration("hold", w.workload.HoldMax.D()))
 		w.release(reader)
@@ -305,7 +305,7 @@ func (w *worker) downgrade(g *call.Grant, i int, o subjects.Options) {
 // library may keep a local mutex or a thread until the release.
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
-		w.do(call.Step{Op: history.OpExpire, Grant: g})
+		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
 	} else if w.rt.Sleep(w.ctx, w.ttl) == nil {
 		w.release(g)
 	}
@@ -341,11 +341,11 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 		now = w.client.Env().Monotonic
 	}
 	until := now() + d
-	w.do(call.Step{Op: history.OpLoad, Grant: g})
+	w.do(call.Invocation{Op: history.OpLoad, Grant: g})
 	for now() < until && !w.ended(g) {
 		w.useResource(g)
 		if w.chance("renew", w.workload.Renew) {
-			w.do(call.Step{Op: history.OpExtend, Grant: g})
+			w.do(call.Invocation{Op: history.OpExtend, Grant: g})
 		}
 		if i+1 < len(w.locks) && w.chance("another", w.workload.Another) {
 			w.holdAnother(i)
@@ -363,22 +363,22 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 // read and the write. A reader does not write.
 func (w *worker) useResource(g *call.Grant) {
 	w.mayAsk(g)
-	w.do(call.Step{Op: history.OpStore, Grant: g})
-	if _, err := w.thread.Do(w.ctx, call.Step{Op: history.OpRead, Grant: g}); err != nil || g.Shared() {
+	w.do(call.Invocation{Op: history.OpStore, Grant: g})
+	if _, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpRead, Grant: g}); err != nil || g.Shared() {
 		return
 	}
 	if w.rt.Sleep(g.Lease().Lost(), w.duration("park", w.workload.EffectEvery.D()/4)) != nil || w.ended(g) {
 		return
 	}
 	w.mayAsk(g)
-	w.do(call.Step{Op: history.OpWrite, Grant: g})
+	w.do(call.Invocation{Op: history.OpWrite, Grant: g})
 }
 
 // mayAsk sometimes asks the lease of g how long it is still valid, if the lease can tell. The
 // answer is recorded for the checker.
 func (w *worker) mayAsk(g *call.Grant) {
 	if _, ok := g.Lease().(subjects.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
-		w.do(call.Step{Op: history.OpAsk, Grant: g})
+		w.do(call.Invocation{Op: history.OpAsk, Grant: g})
 	}
 }
 
@@ -405,7 +405,7 @@ func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	w.hold(g, i, time.Duration(w.client.Choose("die/after", uint64(w.ttl))))
 	switch {
 	case !w.ended(g):
-		w.do(call.Step{Op: history.OpCrash, Downtime: time.Duration(w.client.Choose("die/for", 2*uint64(w.ttl)))})
+		w.do(call.Invocation{Op: history.OpCrash, Downtime: time.Duration(w.client.Choose("die/for", 2*uint64(w.ttl)))})
 	case w.promises.EndIsFinal:
 		w.abandon(g)
 	default:

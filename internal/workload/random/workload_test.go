@@ -145,9 +145,9 @@ func TestWorkloadSpreadCatchesIgnoredTTL(t *testing.T) {
 		base.Workload.Spread = spread
 		seeds := fixture.Count(30, 10)
 		if want == verdict.Violation {
-			seeds = max(seeds, 30) // not every seed shows it, and the sweep stops at the first that does
+			seeds = max(seeds, 30) // not every seed shows it, and the campaign stops at the first that does
 		}
-		s := sweep(t, search.Sweep{Base: base, First: fixture.FirstSeed(t), Seeds: seeds, Subject: subject, StopAfter: 1})
+		s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: seeds, Subject: subject, StopAfter: 1})
 		if p := property(t, s, verdict.MutualExclusion); p.Verdict != want {
 			t.Errorf("spread %d: %s: %s, want %s", spread, p.Verdict, p.Detail, want)
 		}

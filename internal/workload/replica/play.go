@@ -81,7 +81,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	g.started = started
 	g.dir = dir.Path()
 	lab := &executor.Lab{Backends: backends}
-	err = lab.Run(ctx, executor.Script{
+	err = lab.Run(ctx, executor.RunSpec{
 		Subject:  subjects.Subject{Name: s.Subject, Application: g.app, RealServer: true},
 		Scenario: s,
 		Fault:    s.Probe.Fault,

@@ -176,7 +176,7 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 }
 
 // partition separates the holds of the given kind from all other holds.
-func partition(holds []*Hold, kind Kind) (in, out []*Hold) {
+func partition(holds []*Hold, kind HoldKind) (in, out []*Hold) {
 	for _, h := range holds {
 		if h.Kind == kind {
 			in = append(in, h)

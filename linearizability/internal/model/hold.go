@@ -39,7 +39,7 @@ type Hold struct {
 	// ID identifies the hold. The caller chooses it, and uses it to recognize the hold in a result.
 	ID int
 	// Kind says what is known about the hold.
-	Kind Kind
+	Kind HoldKind
 	// Client is the index of the client that has the hold.
 	Client int
 	// Shared is true for a reader and false for a writer.
@@ -60,14 +60,14 @@ type Hold struct {
 	Gap Interval
 }
 
-// Kind says what is known about a hold. [Lock] accepts only Granted holds, and [Lease] accepts all
+// HoldKind says what is known about a hold. [Lock] accepts only Granted holds, and [Lease] accepts all
 // kinds.
-type Kind uint8
+type HoldKind uint8
 
 // The kinds of holds.
 const (
 	// Granted means that an acquire succeeded.
-	Granted Kind = iota
+	Granted HoldKind = iota
 	// Indeterminate means that an acquire has an unknown outcome, for example because its reply was
 	// lost. If the acquire took effect, the hold may end at any time.
 	Indeterminate

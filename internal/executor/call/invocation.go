@@ -7,9 +7,9 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// A Step describes one call that a client makes. Thread.Do performs it. Fields that do not apply to
+// An Invocation describes one call that a client makes. Thread.Do performs it. Fields that do not apply to
 // the call are left zero.
-type Step struct {
+type Invocation struct {
 	// Op says which call it is:
 	//
 	//	OpAcquire    acquire Lock

@@ -1,6 +1,6 @@
 package search
 
-// This file runs a sweep. Workers take seeds from a queue, draw a scenario for each seed and run
+// This file runs a campaign. Workers take seeds from a queue, draw a scenario for each seed and run
 // it. Their results are added up (merge.go) and become a Summary (summary.go).
 
 import (
@@ -23,14 +23,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxStuck is the number of stuck runs after which a sweep stops. A run is stuck if the subject's
+// maxStuck is the number of stuck runs after which a campaign stops. A run is stuck if the subject's
 // code blocks or loops without returning to the simulator. The limit is low because each stuck run
 // leaks a goroutine, which may keep a CPU busy.
 const maxStuck = 3
 
-// A Sweep runs one scenario, in the simulator or on a real server, with the seeds First, First+1
+// A Campaign runs one scenario, in the simulator or on a real server, with the seeds First, First+1
 // and so on. Each seed gets its own random plan of faults, unless FixedPlan is set.
-type Sweep struct {
+type Campaign struct {
 	// Subject is the lock under test.
 	Subject subjects.Subject
 	// Base has the settings that all runs share, and the kinds of fault from which their plans are
@@ -44,11 +44,11 @@ type Sweep struct {
 	// Seeds is the number of seeds to run. If Budget is set, Seeds may be 0, which runs as many
 	// seeds as fit into the budget.
 	Seeds int
-	// Budget, if not 0, is the real time after which the sweep starts no more runs. It affects how
+	// Budget, if not 0, is the real time after which the campaign starts no more runs. It affects how
 	// many seeds are run, but never the outcome of a run.
 	Budget time.Duration
 	// Rotation, if not empty, replaces Base with several scenarios, which the seeds use in turn.
-	// When the Budget runs out, the sweep still finishes the current pass through Rotation, so that
+	// When the Budget runs out, the campaign still finishes the current pass through Rotation, so that
 	// each scenario has run equally often.
 	Rotation []scenario.Scenario
 	// ClockRatePPM, if not 0, replaces the random size of every fault that makes a clock run fast
@@ -58,11 +58,11 @@ type Sweep struct {
 	FixedPlan bool
 	// Workers is the number of concurrent runs. The default is 1.
 	Workers int
-	// StopAfter, if not 0, stops the sweep after this many failing runs.
+	// StopAfter, if not 0, stops the campaign after this many failing runs.
 	StopAfter int
-	// Shrink makes a simulated sweep shrink the first run of each of the first few mechanisms (see
+	// Shrink makes a simulated campaign shrink the first run of each of the first few mechanisms (see
 	// [Mechanism]), which costs a few hundred runs each. The shrunk run with the fewest faults
-	// replaces Summary.Failures[0]. A sweep of one seed is not shrunk.
+	// replaces Summary.Failures[0]. A campaign of one seed is not shrunk.
 	Shrink bool
 	// Progress, if not nil, is called after each run with the numbers of finished and failed runs
 	// so far. Several workers may call it at the same time.
@@ -75,36 +75,36 @@ type Sweep struct {
 	stuckAfter time.Duration
 }
 
-// Run runs the sweep until it is done or ctx ends, and summarizes the runs that have finished. A
+// Run runs the campaign until it is done or ctx ends, and summarizes the runs that have finished. A
 // violation is not an error, but is reported in the summary.
 //
 // Run simulates each failing seed twice, and returns an error if the trace hashes differ, because
 // the simulator is then not deterministic and the failure could not be replayed.
-func (sw Sweep) Run(ctx context.Context) (*Summary, error) {
-	if err := sw.validate(); err != nil {
+func (cp Campaign) Run(ctx context.Context) (*Summary, error) {
+	if err := cp.validate(); err != nil {
 		return nil, err
 	}
-	seeds := sw.newQueue()
-	p, err := sw.runWorkers(ctx, seeds)
+	seeds := cp.newQueue()
+	p, err := cp.runWorkers(ctx, seeds)
 	if err != nil {
 		return nil, err
 	}
-	if !scenario.Simulated(sw.base(0).Backend) {
+	if !scenario.Simulated(cp.base(0).Backend) {
 		// Runs on a real server mostly wait, so their CPU time says nothing.
 		p.Counters.CPUTime = 0
 	}
-	return sw.complete(ctx, p, len(p.Hashes) == seeds.limit)
+	return cp.complete(ctx, p, len(p.Hashes) == seeds.limit)
 }
 
-// runWorkers runs the seeds of the queue on sw.Workers goroutines, and returns the sorted sum of
+// runWorkers runs the seeds of the queue on cp.Workers goroutines, and returns the sorted sum of
 // their results. It stops early, without an error, if the context ends or if too many runs have
 // failed or got stuck.
-func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResult, error) {
+func (cp *Campaign) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResult, error) {
 	watch := stopwatch.Start()
 	ctx, cancel := context.WithCancelCause(outer)
 	defer cancel(nil)
 	var done, failed, stuck atomic.Int64
-	results := make([]*ShardResult, max(1, sw.Workers))
+	results := make([]*ShardResult, max(1, cp.Workers))
 	var workers sync.WaitGroup
 	for i := range results {
 		results[i] = NewShardResult()
@@ -115,7 +115,7 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 				if !more {
 					return
 				}
-				r, err := sw.runSeed(ctx, n)
+				r, err := cp.runSeed(ctx, n)
 				if err != nil {
 					cancel(err)
 					return
@@ -128,12 +128,12 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 					cancel(errStopped)
 				}
 				if r.Verdict.Verdict == verdict.Violation {
-					if f := failed.Add(1); sw.StopAfter > 0 && f >= int64(sw.StopAfter) {
+					if f := failed.Add(1); cp.StopAfter > 0 && f >= int64(cp.StopAfter) {
 						cancel(errStopped)
 					}
 				}
-				if d := done.Add(1); sw.Progress != nil {
-					sw.Progress(int(d), int(failed.Load()))
+				if d := done.Add(1); cp.Progress != nil {
+					cp.Progress(int(d), int(failed.Load()))
 				}
 			}
 		})
@@ -152,12 +152,12 @@ func (sw *Sweep) runWorkers(outer context.Context, seeds *seedQueue) (*ShardResu
 	return all, nil
 }
 
-// complete turns p, the sorted result of the sweep's runs, into the final summary: it shrinks
-// failures if the sweep asks for that, and sets the verdict. finished reports whether all seeds
+// complete turns p, the sorted result of the campaign's runs, into the final summary: it shrinks
+// failures if the campaign asks for that, and sets the verdict. finished reports whether all seeds
 // were run. complete returns an error instead if the outcome is caused by a mistake in the set-up,
 // such as a faulty adapter, and not by the lock.
-func (sw *Sweep) complete(ctx context.Context, p *ShardResult, finished bool) (*Summary, error) {
-	first, err := sw.draw(0)
+func (cp *Campaign) complete(ctx context.Context, p *ShardResult, finished bool) (*Summary, error) {
+	first, err := cp.draw(0)
 	if err != nil {
 		return nil, err
 	}
@@ -165,13 +165,13 @@ func (sw *Sweep) complete(ctx context.Context, p *ShardResult, finished bool) (*
 	// Check the set-up with the most telling run: the first failing run, or else the first
 	// undecided run, or else the run of the first seed.
 	if r := slices.Concat(s.Failures, s.Undecided, []*executor.Result{s.Sample})[0]; r != nil {
-		if err := random.CheckSetup(ctx, sw.Subject, r, s.Properties, sw.Backends); err != nil {
+		if err := random.CheckSetup(ctx, cp.Subject, r, s.Properties, cp.Backends); err != nil {
 			return nil, err
 		}
 	}
-	s.Requested = sw.Seeds
-	sw.shrink(ctx, s)
-	for _, turn := range sw.Rotation {
+	s.Requested = cp.Seeds
+	cp.shrink(ctx, s)
+	for _, turn := range cp.Rotation {
 		s.Groups = append(s.Groups, turn.Kinds)
 	}
 	s.Interrupted = ctx.Err() != nil && !finished
@@ -184,24 +184,24 @@ func (sw *Sweep) complete(ctx context.Context, p *ShardResult, finished bool) (*
 	return s, nil
 }
 
-// shrink does the work of Sweep.Shrink. It sets Mechanism.Shrunk for the first few mechanisms of s,
+// shrink does the work of Campaign.Shrink. It sets Mechanism.Shrunk for the first few mechanisms of s,
 // and replaces s.Failures[0] with the shrunk run that has the fewest faults. It gives up when ctx
 // ends.
-func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
-	if !sw.Shrink || !scenario.Simulated(s.Base.Backend) {
+func (cp *Campaign) shrink(ctx context.Context, s *Summary) {
+	if !cp.Shrink || !scenario.Simulated(s.Base.Backend) {
 		return
 	}
 	// A caller that runs a single seed wants to see exactly that run. So do not shrink it, and only
 	// add the requests that led to its violation.
 	if s.Seeds == 1 && len(s.Failures) > 0 {
-		s.Sample = random.Explain(ctx, sw.Subject, s.Sample)
+		s.Sample = random.Explain(ctx, cp.Subject, s.Sample)
 		s.Failures[0] = s.Sample
 		return
 	}
 	var simplest *executor.Result
 	for i := range s.Mechanisms[:min(len(s.Mechanisms), maxFailures)] {
 		m := &s.Mechanisms[i]
-		small, err := shrink(ctx, sw.Subject, m.Run, shrinkOptions{planRuns: sweepShrinkBudget})
+		small, err := shrink(ctx, cp.Subject, m.Run, shrinkOptions{planRuns: campaignShrinkBudget})
 		if err != nil {
 			return
 		}
@@ -211,37 +211,37 @@ func (sw *Sweep) shrink(ctx context.Context, s *Summary) {
 		}
 	}
 	if simplest != nil {
-		s.Failures[0] = random.Explain(ctx, sw.Subject, simplest)
+		s.Failures[0] = random.Explain(ctx, cp.Subject, simplest)
 	}
 }
 
-// validate returns an error if the sweep's seeds or scenarios are invalid.
-func (sw *Sweep) validate() error {
-	hasBudget := sw.Budget > 0 || sw.budgetExpired != nil
-	if sw.Seeds < 0 || sw.Seeds == 0 && !hasBudget {
-		return fmt.Errorf("seeds %d must be at least 1", sw.Seeds)
+// validate returns an error if the campaign's seeds or scenarios are invalid.
+func (cp *Campaign) validate() error {
+	hasBudget := cp.Budget > 0 || cp.budgetExpired != nil
+	if cp.Seeds < 0 || cp.Seeds == 0 && !hasBudget {
+		return fmt.Errorf("seeds %d must be at least 1", cp.Seeds)
 	}
-	if last := uint64(max(sw.Seeds, 1)) - 1; sw.First > math.MaxUint64-last {
-		return fmt.Errorf("%d seeds starting at %d exceed the largest seed, %d", sw.Seeds, sw.First, uint64(math.MaxUint64))
+	if last := uint64(max(cp.Seeds, 1)) - 1; cp.First > math.MaxUint64-last {
+		return fmt.Errorf("%d seeds starting at %d exceed the largest seed, %d", cp.Seeds, cp.First, uint64(math.MaxUint64))
 	}
-	for n := range max(1, len(sw.Rotation)) {
-		if err := sw.base(n).ValidateFor(sw.Subject); err != nil {
+	for n := range max(1, len(cp.Rotation)) {
+		if err := cp.base(n).ValidateFor(cp.Subject); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// base returns the scenario on which the run of the seed at offset n is based: sw.Base, or an entry
-// of sw.Rotation.
-func (sw *Sweep) base(n int) scenario.Scenario {
-	if len(sw.Rotation) == 0 {
-		return sw.Base
+// base returns the scenario on which the run of the seed at offset n is based: cp.Base, or an entry
+// of cp.Rotation.
+func (cp *Campaign) base(n int) scenario.Scenario {
+	if len(cp.Rotation) == 0 {
+		return cp.Base
 	}
-	return sw.Rotation[n%len(sw.Rotation)]
+	return cp.Rotation[n%len(cp.Rotation)]
 }
 
-// A seedQueue hands out seeds to the workers, in ascending order, as offsets from the sweep's first
+// A seedQueue hands out seeds to the workers, in ascending order, as offsets from the campaign's first
 // seed. It is safe for concurrent use.
 type seedQueue struct {
 	mu sync.Mutex
@@ -249,17 +249,17 @@ type seedQueue struct {
 	next int
 	// limit is the offset at which the queue ends. It is lowered to next when the time budget runs out.
 	limit int
-	// round is the number of seeds in one pass through Sweep.Rotation, or 1 without a rotation.
+	// round is the number of seeds in one pass through Campaign.Rotation, or 1 without a rotation.
 	round int
 	// expired reports whether the time budget has run out. It is nil if there is no budget.
 	expired func() bool
 }
 
-// newQueue returns a queue of all seeds of the sweep. The time budget begins now.
-func (sw *Sweep) newQueue() *seedQueue {
-	q := &seedQueue{limit: cmp.Or(sw.Seeds, math.MaxInt), round: max(1, len(sw.Rotation)), expired: sw.budgetExpired}
-	if sw.Budget > 0 {
-		end := time.Now().Add(sw.Budget)
+// newQueue returns a queue of all seeds of the campaign. The time budget begins now.
+func (cp *Campaign) newQueue() *seedQueue {
+	q := &seedQueue{limit: cmp.Or(cp.Seeds, math.MaxInt), round: max(1, len(cp.Rotation)), expired: cp.budgetExpired}
+	if cp.Budget > 0 {
+		end := time.Now().Add(cp.Budget)
 		q.expired = func() bool { return !time.Now().Before(end) }
 	}
 	return q
@@ -281,54 +281,54 @@ func (q *seedQueue) take() (n int, more bool) {
 	return q.next - 1, true
 }
 
-// Scenario returns the scenario that the sweep runs for a seed.
-func (sw *Sweep) Scenario(seed uint64) (scenario.Scenario, error) {
-	return sw.draw(int(seed - sw.First))
+// Scenario returns the scenario that the campaign runs for a seed.
+func (cp *Campaign) Scenario(seed uint64) (scenario.Scenario, error) {
+	return cp.draw(int(seed - cp.First))
 }
 
 // draw returns the complete scenario for the seed at offset n, with the faults and the other random
 // choices that follow from the seed.
-func (sw *Sweep) draw(n int) (scenario.Scenario, error) {
-	seed := sw.First + uint64(n)
-	if seed < sw.First {
-		return scenario.Scenario{}, fmt.Errorf("the seeds starting at %d exceed the largest seed", sw.First)
+func (cp *Campaign) draw(n int) (scenario.Scenario, error) {
+	seed := cp.First + uint64(n)
+	if seed < cp.First {
+		return scenario.Scenario{}, fmt.Errorf("the seeds starting at %d exceed the largest seed", cp.First)
 	}
-	s := sw.base(n)
-	if sw.FixedPlan {
+	s := cp.base(n)
+	if cp.FixedPlan {
 		s.Seed = seed
-		return s, s.ValidateFor(sw.Subject)
+		return s, s.ValidateFor(cp.Subject)
 	}
-	s, err := s.Draw(sw.Subject, seed, sw.ClockRatePPM)
+	s, err := s.Draw(cp.Subject, seed, cp.ClockRatePPM)
 	if err != nil {
 		return s, err
 	}
-	return s, s.ValidateFor(sw.Subject)
+	return s, s.ValidateFor(cp.Subject)
 }
 
 // runSeed runs the seed at offset n. If a simulated run fails, runSeed simulates it a second time,
 // and returns an error unless the trace hashes match. A failure is thus reported only if the user
 // can replay it.
-func (sw *Sweep) runSeed(ctx context.Context, n int) (*executor.Result, error) {
-	s, err := sw.draw(n)
+func (cp *Campaign) runSeed(ctx context.Context, n int) (*executor.Result, error) {
+	s, err := cp.draw(n)
 	if err != nil {
 		return nil, err
 	}
-	runner := random.Runner{StuckAfter: sw.stuckAfter, Backends: sw.Backends}
-	r, err := runner.Run(ctx, sw.Subject, s)
+	runner := random.Runner{StuckAfter: cp.stuckAfter, Backends: cp.Backends}
+	r, err := runner.Run(ctx, cp.Subject, s)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
 	if !scenario.Simulated(s.Backend) {
-		r.Seeded = s.Seeded(sw.Subject)
+		r.Seeded = s.Seeded(cp.Subject)
 		return r, nil
 	}
 	// Seeded says that the command line can reproduce the run from its seed. Finding that out means
 	// drawing the scenario again, so it is skipped for a run that passed.
-	r.Seeded = r.Verdict.Verdict != verdict.OK && r.Scenario.Seeded(sw.Subject)
+	r.Seeded = r.Verdict.Verdict != verdict.OK && r.Scenario.Seeded(cp.Subject)
 	if r.Interrupted || r.Verdict.Verdict != verdict.Violation || r.Stuck != "" {
 		return r, nil
 	}
-	again, err := runner.Run(ctx, sw.Subject, s)
+	again, err := runner.Run(ctx, cp.Subject, s)
 	if err != nil {
 		return nil, fmt.Errorf("seed %d: %w", s.Seed, err)
 	}
@@ -341,4 +341,4 @@ func (sw *Sweep) runSeed(ctx context.Context, n int) (*executor.Result, error) {
 
 // errStopped is the cause with which runWorkers cancels its workers when enough runs have failed or
 // got stuck. It is never returned to the caller.
-var errStopped = errors.New("sweep stopped early")
+var errStopped = errors.New("campaign stopped early")

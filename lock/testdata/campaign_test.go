@@ -18,12 +18,12 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// sweepSeeds is the number of seeds in one sweep: enough for every property to be checked.
-const sweepSeeds = 50
+// campaignSeeds is the number of seeds in one campaign: enough for every property to be checked.
+const campaignSeeds = 50
 
-// TestSweep judges the lock by the simulator's properties alone. It is the only test that make mutants
+// TestCampaign judges the lock by the simulator's properties alone. It is the only test that make mutants
 // runs against a mutant of the safety layer. Its seeds are fixed, so that all mutants get the same runs.
-func TestSweep(t *testing.T) {
+func TestCampaign(t *testing.T) {
 	kinds, err := sim.ParseEffects("all")
 	if err != nil {
 		t.Fatal(err)
@@ -40,9 +40,9 @@ func TestSweep(t *testing.T) {
 		{reference.Combined(), scenario.Scenario{}},
 	} {
 		c.base.Subject, c.base.Kinds = c.subject.Name, kinds
-		first := uint64(1 + i*sweepSeeds)
-		sweep := search.Sweep{Subject: c.subject, Base: c.base.WithDefaults(), First: first, Seeds: sweepSeeds, StopAfter: 1}
-		s, err := sweep.Run(t.Context())
+		first := uint64(1 + i*campaignSeeds)
+		campaign := search.Campaign{Subject: c.subject, Base: c.base.WithDefaults(), First: first, Seeds: campaignSeeds, StopAfter: 1}
+		s, err := campaign.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,8 +54,8 @@ func TestSweep(t *testing.T) {
 			recordViolation(t, p.Name)
 			t.Fatalf("seed %d violates %s: %s", run.Scenario.Seed, p.Name, p.Detail)
 		}
-		if s.Verdict != verdict.OK { // a later sweep may still show a violation
-			t.Errorf("the sweep from seed %d is %s: %s", first, s.Verdict, s.Vacuous)
+		if s.Verdict != verdict.OK { // a later campaign may still show a violation
+			t.Errorf("the campaign from seed %d is %s: %s", first, s.Verdict, s.Vacuous)
 		}
 	}
 }

@@ -27,13 +27,13 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-func TestSweepIsIndependentOfWorkers(t *testing.T) {
+func TestCampaignIsIndependentOfWorkers(t *testing.T) {
 	first := fixture.FirstSeed(t)
 	for _, subject := range []string{reference.Name, "natslock"} {
 		var sums []*Summary
 		// With more workers than seeds, some get none.
 		for _, workers := range []int{1, 2, 7, 50} {
-			sums = append(sums, sweep(t, Sweep{Base: light(fixture.Short(t, subject, "all")), First: first, Seeds: max(8, fixture.Count(40, 1)), Workers: workers}))
+			sums = append(sums, campaign(t, Campaign{Base: light(fixture.Short(t, subject, "all")), First: first, Seeds: max(8, fixture.Count(40, 1)), Workers: workers}))
 		}
 		for _, s := range sums[1:] {
 			if s.HashOfHashes != sums[0].HashOfHashes {
@@ -63,12 +63,12 @@ func seedsOf(results []*executor.Result) []uint64 {
 	return seeds
 }
 
-func TestSweepInterruptedReportsFinishedSeeds(t *testing.T) {
+func TestCampaignInterruptedReportsFinishedSeeds(t *testing.T) {
 	for name, cause := range map[string]error{"cancelled": nil, "by a signal": errors.New("interrupt signal received")} {
 		for _, workers := range []int{1, 2} {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			var once sync.Once
-			s, err := Sweep{
+			s, err := Campaign{
 				Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: 1, Seeds: 1 << 30, Workers: workers,
 				Progress: func(done, _ int) {
 					if done >= 5 {
@@ -93,10 +93,10 @@ func TestSweepInterruptedReportsFinishedSeeds(t *testing.T) {
 	}
 }
 
-func TestSweepInterruptedAtStartIsUnknown(t *testing.T) {
+func TestCampaignInterruptedAtStartIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
+	s, err := Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Seeds: 10, Workers: 3}.Run(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,14 +105,14 @@ func TestSweepInterruptedAtStartIsUnknown(t *testing.T) {
 	}
 }
 
-func TestSweepStopAfter(t *testing.T) {
+func TestCampaignStopAfter(t *testing.T) {
 	for _, stop := range []int{1, 3} {
-		s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
+		s := campaign(t, Campaign{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 1000, StopAfter: stop})
 		if s.Failed != stop || len(s.Failures) != stop || s.Seeds == 1000 || s.Interrupted {
 			t.Errorf("StopAfter %d: %d failed, %d kept, %d seeds, interrupted %v", stop, s.Failed, len(s.Failures), s.Seeds, s.Interrupted)
 		}
 	}
-	s := sweep(t, Sweep{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
+	s := campaign(t, Campaign{Base: fixture.Short(t, "natslock", "all"), First: 1, Seeds: 30, Workers: 2})
 	if len(s.Failures) != maxFailures || s.Failed <= maxFailures {
 		t.Errorf("%d of %d failures were kept, want %d", len(s.Failures), s.Failed, maxFailures)
 	}
@@ -121,9 +121,9 @@ func TestSweepStopAfter(t *testing.T) {
 	}
 }
 
-func TestSweepFixedPlan(t *testing.T) {
+func TestCampaignFixedPlan(t *testing.T) {
 	b := fixture.Draw(t, fixture.Short(t, reference.Name, "partition,crash"), 7)
-	s := sweep(t, Sweep{Base: b, First: 100, Seeds: 3, FixedPlan: true})
+	s := campaign(t, Campaign{Base: b, First: 100, Seeds: 3, FixedPlan: true})
 	if diff := cmp.Diff(b.Plan, s.Sample.Scenario.Plan); diff != "" {
 		t.Errorf("the plan changed:\n%s", diff)
 	}
@@ -132,10 +132,10 @@ func TestSweepFixedPlan(t *testing.T) {
 	}
 }
 
-func TestSweepRejectsInvalidScenario(t *testing.T) {
+func TestCampaignRejectsInvalidScenario(t *testing.T) {
 	b := fixture.Short(t, reference.Name, "all")
 	b.Clients = 0
-	for name, s := range map[string]Sweep{
+	for name, s := range map[string]Campaign{
 		"clients": {Base: b, Seeds: 10, Workers: 2},
 		"fixed plan": {Base: func() scenario.Scenario {
 			s := fixture.Short(t, "natslock", "all")
@@ -153,7 +153,7 @@ func TestSweepRejectsInvalidScenario(t *testing.T) {
 
 func TestInterruptedIsNeverOK(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: 1, Seeds: 1000, Progress: func(done, _ int) {
+	s, err := Campaign{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: 1, Seeds: 1000, Progress: func(done, _ int) {
 		if done == fullCoverageSeeds+1 {
 			cancel()
 		}
@@ -181,10 +181,10 @@ func TestInterruptedIsNeverOK(t *testing.T) {
 }
 
 // Workers that share a core must not report more wall-clock time than has passed.
-func TestSweepTimeIsNotSummedOverWorkers(t *testing.T) {
+func TestCampaignTimeIsNotSummedOverWorkers(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	began := time.Now()
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: 1, Seeds: fixture.Count(100, 1), Workers: 4})
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: light(fixture.Short(t, reference.Name, "all")), First: 1, Seeds: fixture.Count(100, 1), Workers: 4})
 	passed := time.Since(began)
 	if s.Counters.Wall > passed || s.Counters.Wall <= 0 {
 		t.Errorf("took %s, but Wall is %s", passed, s.Counters.Wall)
@@ -194,34 +194,34 @@ func TestSweepTimeIsNotSummedOverWorkers(t *testing.T) {
 	}
 	for _, r := range append(s.Failures, s.Sample) {
 		if r.Counters.CPUTime != 0 {
-			t.Error("an individual run of a sweep has a CPU time")
+			t.Error("an individual run of a campaign has a CPU time")
 		}
 	}
 }
 
-func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
+func TestCampaignBudgetEndsBetweenRounds(t *testing.T) {
 	var turns []scenario.Scenario
 	for _, faults := range []string{"all", "clock", "none"} {
 		turns = append(turns, light(fixture.Short(t, reference.Name, faults)))
 	}
 	for _, workers := range []int{1, 4} {
 		asked := 0
-		s := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Workers: workers, budgetExpired: func() bool { asked++; return asked == 3 }})
+		s := campaign(t, Campaign{Base: turns[0], Rotation: turns, First: 10, Workers: workers, budgetExpired: func() bool { asked++; return asked == 3 }})
 		if s.Seeds != 9 || s.Interrupted || s.Requested != 0 {
 			t.Errorf("%d workers: %d seeds, interrupted %v, wanted %d", workers, s.Seeds, s.Interrupted, s.Requested)
 		}
 		if len(s.Groups) != 3 || len(s.Groups[2]) != 0 {
 			t.Errorf("%d groups", len(s.Groups))
 		}
-		// The same number of seeds without a budget gives the same sweep.
-		again := sweep(t, Sweep{Base: turns[0], Rotation: turns, First: 10, Seeds: 9})
+		// The same number of seeds without a budget gives the same campaign.
+		again := campaign(t, Campaign{Base: turns[0], Rotation: turns, First: 10, Seeds: 9})
 		if again.HashOfHashes != s.HashOfHashes || again.Verdict != s.Verdict {
 			t.Errorf("nine seeds: %016x %s; with a budget: %016x %s", again.HashOfHashes, again.Verdict, s.HashOfHashes, s.Verdict)
 		}
 	}
-	sw := Sweep{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
+	cp := Campaign{Subject: reference.Subject(), Base: turns[0], Rotation: turns, First: 10}
 	for n, faults := range []string{"all", "clock", "none", "all"} {
-		s, err := sw.draw(n)
+		s, err := cp.draw(n)
 		want, _ := sim.ParseEffects(faults)
 		if err != nil || !cmp.Equal(s.Kinds, want) && len(want) > 0 || s.Seed != uint64(10+n) {
 			t.Errorf("turn %d: seed %d with %v, %v", n, s.Seed, s.Kinds, err)
@@ -229,16 +229,16 @@ func TestSweepBudgetEndsBetweenRounds(t *testing.T) {
 	}
 }
 
-func TestSweepBudgetRunsAtLeastOneRound(t *testing.T) {
-	s := sweep(t, Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
+func TestCampaignBudgetRunsAtLeastOneRound(t *testing.T) {
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Nanosecond, Workers: 2})
 	if s.Seeds < 1 || s.Seeds > 2 || s.Interrupted || s.Verdict != verdict.OK {
 		t.Errorf("%d seeds, interrupted %v, verdict %s", s.Seeds, s.Interrupted, s.Verdict)
 	}
 }
 
-func TestSweepBudgetInterrupted(t *testing.T) {
+func TestCampaignBudgetInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
+	s, err := Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1, Budget: time.Hour, Progress: func(done, _ int) {
 		if done == 5 {
 			cancel()
 		}
@@ -248,24 +248,24 @@ func TestSweepBudgetInterrupted(t *testing.T) {
 	}
 }
 
-func TestSweepValidatesBeforeRunning(t *testing.T) {
+func TestCampaignValidatesBeforeRunning(t *testing.T) {
 	many := fixture.Default(t, reference.Name, "all")
 	many.Clients, many.Duration = 1_000_000, scenario.Duration(720*time.Hour)
 	many.Plan = nil
 	for name, c := range map[string]struct {
-		sw   Sweep
+		cp   Campaign
 		want string
 	}{
-		"too many clients":          {Sweep{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
-		"seeds beyond the last one": {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
-		"no seeds":                  {Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
+		"too many clients":          {Campaign{Subject: reference.Subject(), Base: many, First: 1, Seeds: 1}, "clients 1000000"},
+		"seeds beyond the last one": {Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 3, Seeds: 5}, "largest seed"},
+		"no seeds":                  {Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 1}, "seeds 0"},
 	} {
-		if _, err := c.sw.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := c.cp.Run(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	last := Sweep{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
-	if s := sweep(t, last); s.Seeds != 2 {
+	last := Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: math.MaxUint64 - 1, Seeds: 2}
+	if s := campaign(t, last); s.Seeds != 2 {
 		t.Errorf("the last two seeds: %d were run", s.Seeds)
 	}
 }
@@ -314,14 +314,14 @@ func (f lockerFunc) Acquire(ctx context.Context, name string, o subjects.Options
 }
 
 // A subject that spins forever fails its run, which names the seed and the function. It used to abort
-// the whole sweep.
+// the whole campaign.
 func TestStuckSubjectIsViolation(t *testing.T) {
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
 	subject := spinAfter(t, 12, over)
 	base := fixture.Short(t, reference.Name, "none")
 	base.Clients = 2
-	s := sweep(t, Sweep{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
+	s := campaign(t, Campaign{Base: base, First: 1, Seeds: 12, Subject: subject, stuckAfter: 100 * time.Millisecond})
 	if s.Failed == 0 || s.Failed > maxStuck || len(s.Failures) != s.Failed || s.Seeds <= s.Failed {
 		t.Fatalf("%d of %d runs failed, %d kept", s.Failed, s.Seeds, len(s.Failures))
 	}
@@ -344,8 +344,8 @@ func TestStuckSubjectsStopShard(t *testing.T) {
 	t.Cleanup(func() { close(over) })
 	base := fixture.Short(t, reference.Name, "none")
 	base.Clients = 2
-	sw := Sweep{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
-	p, err := sw.RunShard(t.Context(), 0, 12)
+	cp := Campaign{Base: base, First: 1, Seeds: 12, Subject: spinAfter(t, 0, over), stuckAfter: 100 * time.Millisecond}
+	p, err := cp.RunShard(t.Context(), 0, 12)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,7 +353,7 @@ func TestStuckSubjectsStopShard(t *testing.T) {
 		t.Fatalf("%d seeds, stuck: %v", len(p.Hashes), p.Stuck)
 	}
 	p.runs = nil // as after JSON
-	s, err := sw.Merge(t.Context(), mergedOf(p))
+	s, err := cp.Merge(t.Context(), mergedOf(p))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -362,13 +362,13 @@ func TestStuckSubjectsStopShard(t *testing.T) {
 	}
 }
 
-func TestSweepVariant(t *testing.T) {
+func TestCampaignVariant(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "all")
 	s.World = &scenario.Variant{Watch: true, WatchLag: scenario.Duration(time.Second)}
 	for _, f := range []bool{false, true} {
-		sw := sweep(t, Sweep{Base: s, First: 1, Seeds: 3, FixedPlan: f})
-		if kept := reflect.DeepEqual(sw.Base.World, s.World); kept != f {
-			t.Errorf("with a fixed plan %v: the world is %+v, given %+v", f, *sw.Base.World, *s.World)
+		cp := campaign(t, Campaign{Base: s, First: 1, Seeds: 3, FixedPlan: f})
+		if kept := reflect.DeepEqual(cp.Base.World, s.World); kept != f {
+			t.Errorf("with a fixed plan %v: the world is %+v, given %+v", f, *cp.Base.World, *s.World)
 		}
 	}
 	// A handwritten scenario without a variant gets that of its seed.
