@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // shortRun makes a live run last about a second.
@@ -32,7 +33,7 @@ func TestLiveReferencePasses(t *testing.T) {
 // grantAll is a lock that grants every request.
 type grantAll struct{}
 
-func (grantAll) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
+func (grantAll) Acquire(context.Context, string, subject.Options) (subject.Lease, error) {
 	return new(endlessLease), nil
 }
 
@@ -44,33 +45,33 @@ func (*endlessLease) Lost() context.Context             { return context.Backgro
 func (*endlessLease) Release(context.Context) error     { return nil }
 
 func runLiveChild(t *testing.T, role string) {
-	subject := subjects.Subject{Name: "grantAll", New: func(subjects.Env) (subjects.Locker, error) { return grantAll{}, nil }}
+	tested := subjects.Subject{Spec: subject.Spec{Name: "grantAll", New: func(subject.Env) (subject.Locker, error) { return grantAll{}, nil }}}
 	on := locktest.On(backend.Memory())
 	switch role {
 	case "live-broken":
-		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("none", "all"))
+		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("none", "all"))
 	case "live-probe":
-		locktest.Run(t, subject, on, locktest.Scenario(shortRun))
+		locktest.Run(t, tested, on, locktest.Scenario(shortRun))
 	case "live-refused":
-		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("pause"))
+		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("pause"))
 	case "library-simulated":
-		subject.RealServer = true
-		locktest.Run(t, subject, locktest.Faults("none"))
+		tested.RealServer = true
+		locktest.Run(t, tested, locktest.Faults("none"))
 	case "live-program":
-		subject.RealServer, subject.Program = true, &subjects.Program{Command: []string{"./no-such-program"}}
-		locktest.Run(t, subject, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
+		tested.RealServer, tested.Program = true, &subjects.Program{Command: []string{"./no-such-program"}}
+		locktest.Run(t, tested, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
 			s.Plan = fault.Plan{{Effect: fault.Partition, Duration: time.Second}}
 		}))
 	case "live-idle":
-		subject.New = func(subjects.Env) (subjects.Locker, error) { return grantNone{}, nil }
-		locktest.Run(t, subject, on, locktest.Scenario(shortRun), locktest.Faults("none"))
+		tested.New = func(subject.Env) (subject.Locker, error) { return grantNone{}, nil }
+		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("none"))
 	}
 }
 
 // grantNone is a lock that refuses every request.
 type grantNone struct{}
 
-func (grantNone) Acquire(_ context.Context, name string, _ subjects.Options) (subjects.Lease, error) {
+func (grantNone) Acquire(_ context.Context, name string, _ subject.Options) (subject.Lease, error) {
 	return nil, &lock.HeldError{Name: name}
 }
 

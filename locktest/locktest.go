@@ -9,7 +9,7 @@
 //		})
 //	}
 //
-// The lock must do all its I/O and timing through [subjects.Env]. [Run] first probes the
+// The lock must do all its I/O and timing through [subject.Env]. [Run] first probes the
 // lock: it tries each fault at each request of a few short scripts, and reports a finding as
 // the requests that led to it. It then has a subtest without faults, one with all faults and
 // one per fault group, each simulating many seeds. When a seed violates one of the lock's
@@ -48,6 +48,7 @@ import (
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -224,13 +225,13 @@ func (c *config) seedRange(byDefault int) (first uint64, count int, budget time.
 // complete applies the test's edits and then the defaults to s. needsLongHolds reports
 // that the workload is the default and the lock cannot turn renewal off, so that a lease
 // expires only if a fault hits a long hold.
-func (c *config) complete(s scenario.Scenario, subject subjects.Subject) (_ scenario.Scenario, needsLongHolds bool) {
+func (c *config) complete(s scenario.Scenario, tested subjects.Subject) (_ scenario.Scenario, needsLongHolds bool) {
 	for _, edit := range c.edits {
 		edit(&s)
 	}
 	defaultWorkload := s.Workload == (scenario.Workload{})
 	s = s.WithDefaults()
-	return s, defaultWorkload && !subject.PromisesFor(subjects.Settings{TTL: s.TTL.D()}).RenewalOff
+	return s, defaultWorkload && !tested.PromisesFor(subject.Settings{TTL: s.TTL.D()}).RenewalOff
 }
 
 // newCampaign returns the campaign of a simulated subtest.

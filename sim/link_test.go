@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -26,7 +26,7 @@ func TestHandshakeStartsOverWhenCanceled(t *testing.T) {
 		// The second request is lost, and with it the connection.
 		for _, limit := range []time.Duration{2, 2, 2, 2, 5, 2} {
 			_ = node.Runtime().Sleep(context.Background(), 10*trip*time.Duration(len(got))-w.Now())
-			ctx, stop := subjects.WithTimeout(context.Background(), node.Runtime(), limit*trip)
+			ctx, stop := subject.WithTimeout(context.Background(), node.Runtime(), limit*trip)
 			begun := w.Now()
 			_, err := node.Store().Put(ctx, "k", nil)
 			got = append(got, fmt.Sprint((w.Now()-begun).Round(trip), " ", err == nil, " ", lock.Definite(err)))

@@ -10,8 +10,8 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/call"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // An Acquisition is one client's acquire of a lock, together with the later calls on the lease that
@@ -22,7 +22,7 @@ import (
 // An Acquisition is safe for concurrent use.
 type Acquisition struct {
 	d       *Driver
-	options subjects.Options
+	options subject.Options
 
 	// mu guards the fields below.
 	mu     sync.Mutex
@@ -107,14 +107,14 @@ type Times = call.Times
 // Acquire makes a client begin to acquire the lock called name, and returns at once. If an attempt
 // fails, the client tries again, as a real user of the lock would.
 func (d *Driver) Acquire(client int, name string) *Acquisition {
-	a := d.Start(client, name, subjects.Options{})
+	a := d.Start(client, name, subject.Options{})
 	a.Persist(true)
 	return a
 }
 
 // Start is like Acquire, but uses the given options, and does not try again after an error. The
 // exception is a blocking acquire that fails with lock.ErrHeld, which is always repeated.
-func (d *Driver) Start(client int, name string, o subjects.Options) *Acquisition {
+func (d *Driver) Start(client int, name string, o subject.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
 	return a
@@ -223,8 +223,8 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		s.Times = g.State().Times
 		s.Err = nil
 		s.Asked = cmp.Or(earlier, s.Asked)
-		_, s.Renewable = g.Lease().(subjects.Renewer)
-		_, s.Closable = a.client.Locker().(subjects.Closer)
+		_, s.Renewable = g.Lease().(subject.Renewer)
+		_, s.Closable = a.client.Locker().(subject.Closer)
 		if bounded {
 			s.Validity = validity
 		}
@@ -289,7 +289,7 @@ func (a *Acquisition) Valid() bool {
 	}
 	// In the simulator, only the client's own goroutines may use its runtime. The caller is the
 	// generator, so it reads the client's clock from the simulated node instead.
-	if node := a.client.Env().Node; node != nil {
+	if node := a.client.Node(); node != nil {
 		return node.Local() < until
 	}
 	return a.client.Env().Runtime.Now() < until
@@ -378,7 +378,7 @@ func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Invocation{Op: op}) }
 // ReenterShared is like Call(history.OpReenter), but the holder acquires the lock the second time
 // in shared mode.
 func (a *Acquisition) ReenterShared() {
-	a.enqueue(call.Invocation{Op: history.OpReenter, Options: subjects.Options{Shared: true}})
+	a.enqueue(call.Invocation{Op: history.OpReenter, Options: subject.Options{Shared: true}})
 }
 
 // enqueue adds a call to the queue, if the call is possible in the current state. If the queue was

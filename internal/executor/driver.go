@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -56,7 +57,7 @@ func (d *Driver) Server() string { return d.world.Server() }
 
 // Settings returns the lease settings of client 0. The other clients have the same settings, unless
 // the scenario gives each client its own.
-func (d *Driver) Settings() subjects.Settings { return d.scenario.Settings(0) }
+func (d *Driver) Settings() subject.Settings { return d.scenario.Settings(0) }
 
 // Err returns nil while the run goes on. If the run has ended early, Err returns the reason: either
 // the context of Lab.Run has ended, or the subject cannot be tested.

@@ -14,8 +14,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // ErrSetup is wrapped by the error of a run that cannot test the lock because the adapter or the
@@ -103,7 +103,7 @@ func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	err := a.Err()
 	// The error is ignored, because the try below will show whether the client hangs.
 	_ = a.Release(limits.StartupTime)
-	try := d.Start(a.status.Client, d.NewLock(), subjects.Options{Try: true})
+	try := d.Start(a.status.Client, d.NewLock(), subject.Options{Try: true})
 	d.Until(limits.StartupTime, func() bool { return try.Status().State != Waiting })
 	tryErr := try.Err()
 	works = try.Granted() && try.Release(limits.StartupTime) == nil

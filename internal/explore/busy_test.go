@@ -10,13 +10,14 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A pool makes each call of a simulated lock on the connection that was returned last. A lease belongs to the connection
 // of its acquire, and a release on another does nothing.
 type pool struct {
-	subjects.Locker
-	env  subjects.Env
+	subject.Locker
+	env  subject.Env
 	idle []int
 	pins bool // a lease keeps its connection
 }
@@ -24,7 +25,7 @@ type pool struct {
 func pooled(size int, pins bool) subjects.Subject {
 	s := toy{renews: true}.subject()
 	open := s.New
-	s.New = func(env subjects.Env) (subjects.Locker, error) {
+	s.New = func(env subject.Env) (subject.Locker, error) {
 		l, err := open(env)
 		return &pool{l, env, []int{1, 2, 3, 4}[:size], pins}, err
 	}
@@ -42,7 +43,7 @@ func (p *pool) take() int {
 
 func (p *pool) put(connection int) { p.idle = append(p.idle, connection) }
 
-func (p *pool) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (p *pool) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	connection := p.take()
 	l, err := p.Locker.Acquire(ctx, name, o)
 	if err != nil || !p.pins {
@@ -55,7 +56,7 @@ func (p *pool) Acquire(ctx context.Context, name string, o subjects.Options) (su
 }
 
 type pooledLease struct {
-	subjects.Lease
+	subject.Lease
 	pool  *pool
 	owner int
 }

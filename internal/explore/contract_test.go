@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // violation returns a symptom of one of the kinds that is a violation in the probe with the given name. It
@@ -58,7 +59,7 @@ func TestLockThatNeverExpiresMustDeclareIt(t *testing.T) {
 
 func TestPermanentLeaseIsALimitation(t *testing.T) {
 	promised := neverExpiring(toy{}, "")
-	promised.Promises = func(subjects.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
+	promised.Promises = func(subject.Settings) history.Promises { return history.Promises{ShortestLease: history.Forever} }
 	for _, subject := range []subjects.Subject{neverExpiring(toy{}, history.Permanent), promised} {
 		s := run(t, subject, watchable, allOr(script.Hold, "acquire/1/crash", "acquire/1/reset"))
 		if wantVerdict(t, s, verdict.OK); !slices.Equal(ids(s, true), []string{"lock/any/stuck"}) {
@@ -105,7 +106,7 @@ func TestRaceOfThreadsIsNotBlamedOnTheDeclaration(t *testing.T) {
 // Otherwise scripts would use two threads, and accuse the lock of what follows from that.
 func TestSharingByThreadsIsSeenOrDeclared(t *testing.T) {
 	fenced, declared := toy{sharedByThreads: true}.subject(), toy{}.subject()
-	fenced.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	fenced.Promises = func(subject.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
 	fenced.Contract.SharedByThreads, declared.Contract.SharedByThreads = false, true
 	for name, subject := range map[string]subjects.Subject{"seen": fenced, "declared": declared} {
 		if s := run(t, subject, watchable, only(script.Once)); !s.Profile.SharedByThreads {

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // renewalProbes counts the probes with the given status that target a request of the step hold.
@@ -55,24 +55,24 @@ func TestRenewalLaterThanMeasuredIsProbed(t *testing.T) {
 
 // tidyLocker sends one more request just after each acquire has returned.
 type tidyLocker struct {
-	subjects.Locker
-	env subjects.Env
+	subject.Locker
+	env subject.Env
 }
 
-func (l tidyLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l tidyLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	lease, err := l.Locker.Acquire(ctx, name, o)
 	l.env.Runtime.Go(func() { _ = l.env.Store.Remove(context.Background(), "queue") })
 	return lease, err
 }
 
 func TestRequestAfterGrantIsNoLaterRenewal(t *testing.T) {
-	subject := toy{renews: true}.subject()
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	tested := toy{renews: true}.subject()
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		l, err := open(env)
 		return tidyLocker{l, env}, err
 	}
-	s := run(t, subject, watchable, explore.Config{Only: []string{"A.acquire+B.wait+pass/"}})
+	s := run(t, tested, watchable, explore.Config{Only: []string{"A.acquire+B.wait+pass/"}})
 	if n := s.Count(executor.ProbeNotReached); n > 0 {
 		t.Errorf("%d probes were not reached; the requests are %v", n, s.Calls)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func pair(t *testing.T, a, b subjects.Subject) (subjects.Subject, scenario.Scenario) {
@@ -28,15 +29,15 @@ func pair(t *testing.T, a, b subjects.Subject) (subjects.Subject, scenario.Scena
 	return both, s
 }
 
-type prefixed struct{ subjects.Locker }
+type prefixed struct{ subject.Locker }
 
-func (p prefixed) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (p prefixed) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	return p.Locker.Acquire(ctx, "v2-"+name, o)
 }
 
 func TestPairWithDifferentKeysHasTwoHolders(t *testing.T) {
 	v1, v2 := toy{}.subject(), toy{}.subject()
-	v2.New = func(env subjects.Env) (subjects.Locker, error) {
+	v2.New = func(env subject.Env) (subject.Locker, error) {
 		l, err := v1.New(env)
 		return prefixed{l}, err
 	}
@@ -68,7 +69,7 @@ func TestPairOfCompatibleLocksPasses(t *testing.T) {
 func TestPairNeedsOneContract(t *testing.T) {
 	promising := func(p history.Promises) subjects.Subject {
 		s := toy{}.subject()
-		s.Promises = func(subjects.Settings) history.Promises { return p }
+		s.Promises = func(subject.Settings) history.Promises { return p }
 		return s
 	}
 	for want, other := range map[string]subjects.Subject{
@@ -86,7 +87,7 @@ func TestPairNeedsOneContract(t *testing.T) {
 
 func TestPairListsWhatOnlyOneHas(t *testing.T) {
 	both, _ := pair(t, toy{}.subject(), toy{reentrant: true}.subject())
-	if got := world.Unshared(both, subjects.Settings{}); len(got) != 1 || !strings.HasPrefix(got[0], "the reentry of other") {
+	if got := world.Unshared(both, subject.Settings{}); len(got) != 1 || !strings.HasPrefix(got[0], "the reentry of other") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // watchable is a simulated store without surprises.
@@ -392,15 +393,15 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	only := []string{"acquire/1/delay", "acquire/1/delay-request/cuts-in", "release/1/delay", "release/1/delay-request/cuts-in"}
 	var measured atomic.Bool
-	subject := builtIn(t, "reference")
-	newClient := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	tested := builtIn(t, "reference")
+	newClient := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		if measured.Load() {
 			return toy{releaseFails: true}.subject().New(env)
 		}
 		return newClient(env)
 	}
-	s, err := explore.Run(t.Context(), subject, scenario.Scenario{Backend: "memory"}, explore.Config{
+	s, err := explore.Run(t.Context(), tested, scenario.Scenario{Backend: "memory"}, explore.Config{
 		Backends: []backend.Kind{backend.Memory()}, Only: only, Progress: func(p explore.Progress) { measured.Store(p.Planned > 0) },
 	})
 	if !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), "worked at first") {

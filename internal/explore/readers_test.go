@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // rwToy is a read-write lock whose record lists its holders. Its zero value is correct.
@@ -24,12 +25,12 @@ type rwToy struct {
 }
 
 func (t rwToy) subject() subjects.Subject {
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "rw-toy", BucketTTL: true, SharedMode: true, Contract: history.Contract{Lease: history.Fixed},
-		New: func(env subjects.Env) (subjects.Locker, error) {
+		New: func(env subject.Env) (subject.Locker, error) {
 			return &rwClient{rwToy: t, base: &toyClient{env: env}}, nil
 		},
-	}
+	}}
 }
 
 type rwClient struct {
@@ -66,7 +67,7 @@ func (c *rwClient) change(ctx context.Context, name string, f func(holders []str
 	return err
 }
 
-func (c *rwClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (c *rwClient) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	rt := c.base.env.Runtime
 	id := fmt.Sprint(map[bool]string{false: "w", true: "r"}[o.Shared], rt.Uint64())
 	l := rwLease{toyLease: &toyLease{c: c.base, name: name, value: []byte(id), lost: context.Background()}, rw: c}

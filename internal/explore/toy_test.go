@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // toy is a lock in the style of those for Redis: a key that the store expires. Its zero value is correct
@@ -79,9 +80,9 @@ func (t toy) subject() subjects.Subject {
 	if t.renews {
 		contract.Lease = history.Renewed
 	}
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "toy", Contract: contract, Raw: true, BucketTTL: true, Reentrant: t.reentrant, LossSignal: t.neverSignals,
-		New: func(env subjects.Env) (subjects.Locker, error) {
+		New: func(env subject.Env) (subject.Locker, error) {
 			c := &toyClient{toy: t, env: env, id: fmt.Append(nil, env.Runtime.Uint64()), held: map[string]*toyLease{}}
 			if t.session {
 				env.Runtime.Go(c.keepSession)
@@ -91,12 +92,12 @@ func (t toy) subject() subjects.Subject {
 			}
 			return c, nil
 		},
-	}
+	}}
 }
 
 type toyClient struct {
 	toy
-	env    subjects.Env
+	env    subject.Env
 	id     []byte
 	broken atomic.Bool
 	calls  atomic.Int32
@@ -177,7 +178,7 @@ func (c *toyClient) keepSession() {
 	}
 }
 
-func (c *toyClient) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (c *toyClient) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	if c.unreachable || c.failsSometimes && c.calls.Add(1)%3 == 0 || c.giveUpAfterError && c.broken.Load() {
 		return nil, errors.New("connection refused")
 	}
@@ -539,7 +540,7 @@ func (l *toyLease) remove() error {
 }
 
 // Reenter makes a request, so that a fault can hit it. The lock stays held until every lease is released.
-func (l *toyLease) Reenter(context.Context) (subjects.Lease, error) {
+func (l *toyLease) Reenter(context.Context) (subject.Lease, error) {
 	if err := l.ifOurs(func(context.Context, lock.Record) error { return nil }, false); err != nil {
 		return nil, err
 	}
@@ -558,7 +559,7 @@ func (l innerLease) Release(context.Context) error {
 }
 
 // withOptions returns l with the optional methods of its lock.
-func (l *toyLease) withOptions() subjects.Lease {
+func (l *toyLease) withOptions() subject.Lease {
 	switch {
 	case l.c.manual:
 		return manualLease{l}

@@ -2,7 +2,7 @@
 // this process, or a child [Process].
 //
 //	client's goroutines ── Runtime ── Clock        clock faults, crashes
-//	         └── Store (wraps a subjects.RawStore)  lost requests and replies
+//	         └── Store (wraps a subject.RawStore)  lost requests and replies
 //	               └── SDK ── Proxy ── server       network faults, on TCP connections
 //
 // [Targets.Inject] injects a fault into any of these. The table in effects.go says how, and what each effect needs.

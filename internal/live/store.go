@@ -12,13 +12,14 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 var (
-	_ subjects.RawStore = (*Store)(nil)
-	_ lock.Watcher      = (*Store)(nil)
-	_ lock.Scanner      = (*Store)(nil)
-	_ lock.Capable      = (*Store)(nil)
+	_ subject.RawStore = (*Store)(nil)
+	_ lock.Watcher     = (*Store)(nil)
+	_ lock.Scanner     = (*Store)(nil)
+	_ lock.Capable     = (*Store)(nil)
 
 	errThrottled = fmt.Errorf("live: throttled: %w", lock.ErrUnavailable)
 	errDenied    = fmt.Errorf("live: permission denied: %w", lock.ErrRefused)
@@ -79,7 +80,7 @@ func (f *StoreFaults) Counts() StoreCounts {
 // A call whose request or reply is lost blocks until its context ends or the client is
 // killed.
 type Store struct {
-	inner   subjects.RawStore
+	inner   subject.RawStore
 	watcher lock.Watcher // nil where the store cannot watch
 	faults  *StoreFaults
 
@@ -97,7 +98,7 @@ type Store struct {
 }
 
 // NewStore wraps inner for a client that has just started.
-func NewStore(inner subjects.RawStore, faults *StoreFaults) *Store {
+func NewStore(inner subject.RawStore, faults *StoreFaults) *Store {
 	s := &Store{inner: inner, faults: faults}
 	s.watcher, _ = inner.(lock.Watcher)
 	s.ctx, s.kill = context.WithCancelCause(context.Background())
@@ -173,7 +174,7 @@ func (s *Store) Delete(ctx context.Context, key string, old lock.Revision) error
 	return err
 }
 
-// Put implements subjects.RawStore.
+// Put implements subject.RawStore.
 func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	value = bytes.Clone(value) // a duplicate may outlive the call
 	return do(ctx, s, call{method: "Put", key: key, value: value}, func(ctx context.Context) (lock.Revision, error) {
@@ -181,7 +182,7 @@ func (s *Store) Put(ctx context.Context, key string, value []byte) (lock.Revisio
 	})
 }
 
-// Remove implements subjects.RawStore.
+// Remove implements subject.RawStore.
 func (s *Store) Remove(ctx context.Context, key string) error {
 	_, err := do(ctx, s, call{method: "Remove", key: key}, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, s.inner.Remove(ctx, key)

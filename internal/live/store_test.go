@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // withoutWatch is a store that cannot watch.
-type withoutWatch struct{ subjects.RawStore }
+type withoutWatch struct{ subject.RawStore }
 
 func TestStoreWithoutFaults(t *testing.T) {
 	server := memory.New()
@@ -249,7 +249,7 @@ func TestKillFailsStoreCalls(t *testing.T) {
 		server := memory.New()
 		for _, c := range []struct {
 			name  string
-			inner subjects.RawStore
+			inner subject.RawStore
 			lose  int64
 		}{
 			{"answered by nobody", stuck{server}, 0}, {"lost", server, 1000},

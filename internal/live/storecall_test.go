@@ -16,13 +16,14 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // loggedRig is a rig whose client 0 has a store that logs its calls.
 type loggedRig struct {
 	*rig
 	requests *wire.Log
-	inner    subjects.RawStore
+	inner    subject.RawStore
 	store    *Store
 }
 
@@ -182,7 +183,7 @@ func TestStoreHasNoConflict(t *testing.T) {
 }
 
 // scanning is a store that has one key in every directory.
-type scanning struct{ subjects.RawStore }
+type scanning struct{ subject.RawStore }
 
 func (scanning) CanScan() error { return nil }
 

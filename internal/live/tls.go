@@ -15,8 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Termination makes an endpoint decrypt its connections, so that their requests can be logged and aimed
@@ -30,7 +29,7 @@ type Termination struct {
 // Terminate returns the Termination for a server with the given credentials, and the credentials with
 // which a client then connects to the endpoint. If access.PEM is nil, it returns nil and access: such a
 // server has no TLS, or may start it within its own protocol.
-func Terminate(access subjects.Credentials) (*Termination, subjects.Credentials, error) {
+func Terminate(access subject.Credentials) (*Termination, subject.Credentials, error) {
 	if access.PEM == nil {
 		return nil, access, nil
 	}
@@ -48,7 +47,7 @@ func Terminate(access subjects.Credentials) (*Termination, subjects.Credentials,
 	}
 	t.front = &tls.Config{Certificates: id.certificates, SessionTicketsDisabled: true}
 	access.TLS = &tls.Config{ServerName: t.upstream.ServerName, RootCAs: id.roots}
-	access.PEM = &protocol.TLS{ServerName: name, Roots: id.pem.Roots}
+	access.PEM = &subject.PEM{ServerName: name, Roots: id.pem.Roots}
 	if len(t.upstream.Certificates) > 0 || t.upstream.GetClientCertificate != nil {
 		// Otherwise the endpoint would lend the user's certificate to every process on this host.
 		t.front.ClientAuth, t.front.ClientCAs = tls.RequireAndVerifyClientCert, id.roots
@@ -101,7 +100,7 @@ func (s tlsStream) CloseWrite() error { return errors.Join(s.Conn.CloseWrite(), 
 type identity struct {
 	certificates []tls.Certificate
 	roots        *x509.CertPool
-	pem          protocol.TLS
+	pem          subject.PEM
 }
 
 // identities has a func() (*identity, error) for each server name. Making one takes longer than
@@ -147,7 +146,7 @@ func newIdentity(name string) (*identity, error) {
 	encode := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 	}
-	id := &identity{certificates: []tls.Certificate{*leaf}, roots: x509.NewCertPool(), pem: protocol.TLS{
+	id := &identity{certificates: []tls.Certificate{*leaf}, roots: x509.NewCertPool(), pem: subject.PEM{
 		Roots:       encode("CERTIFICATE", authority.Leaf.Raw),
 		Certificate: encode("CERTIFICATE", leaf.Leaf.Raw),
 		Key:         encode("PRIVATE KEY", key),

@@ -13,9 +13,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // terminated is an HTTPS server behind an endpoint that terminates TLS.
@@ -25,7 +24,7 @@ type terminated struct {
 	log      *wire.Log
 	proxy    *Proxy
 	endpoint *Endpoint
-	access   subjects.Credentials // of a client of the endpoint
+	access   subject.Credentials // of a client of the endpoint
 }
 
 // newTerminated lets configure change the settings of the server, and those with which it is reached.
@@ -47,8 +46,8 @@ func newTerminated(t *testing.T, configure func(server, client *tls.Config)) *te
 	t.Cleanup(server.Close)
 	roots.AddCert(server.Certificate())
 
-	pem := &protocol.TLS{ServerName: "example.com"}
-	termination, access, err := Terminate(subjects.Credentials{TLS: direct, PEM: pem})
+	pem := &subject.PEM{ServerName: "example.com"}
+	termination, access, err := Terminate(subject.Credentials{TLS: direct, PEM: pem})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 var natsKind = backend.Kind{
@@ -26,7 +26,7 @@ var natsKind = backend.Kind{
 }
 
 // dialNATS connects a client in a child process.
-func dialNATS(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
+func dialNATS(ctx context.Context, s subject.Server, o backend.Options) (*backend.Connection, error) {
 	u := url.URL{Scheme: "nats", Host: s.Address}
 	if s.User != "" {
 		u.User = url.UserPassword(s.User, s.Password)

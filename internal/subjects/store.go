@@ -5,30 +5,12 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// RawStore is a lock.Store with the unconditional operations that published protocols use.
-// The reference lock does not use them.
-type RawStore interface {
-	lock.Store
-	// Put writes value unconditionally.
-	Put(ctx context.Context, key string, value []byte) (lock.Revision, error)
-	// Remove deletes key unconditionally; a missing key is not an error.
-	Remove(ctx context.Context, key string) error
-}
-
-// ConditionalStore is a store whose writes can depend on the current value, as with the
-// condition expressions of DynamoDB. The simulated store is one.
-type ConditionalStore interface {
-	// PutIf writes value if cond returns true for the current value, which is nil if the key does
-	// not exist. Otherwise the error wraps lock.ErrConflict. The store may call cond late or twice,
-	// so it must be a pure function.
-	PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error)
-}
-
 // PutIf calls store.PutIf. If store is not a ConditionalStore, the error wraps lock.ErrRefused.
-func PutIf(ctx context.Context, store RawStore, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
-	c, ok := store.(ConditionalStore)
+func PutIf(ctx context.Context, store subject.RawStore, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
+	c, ok := store.(subject.ConditionalStore)
 	if !ok {
 		return "", fmt.Errorf("this store has no writes that depend on the value: %w", lock.ErrRefused)
 	}
@@ -44,7 +26,7 @@ func Scan(ctx context.Context, store lock.Store, dir string) (map[string]lock.Re
 }
 
 // CASOnly adapts store to RawStore. Its Put and Remove always fail with lock.ErrRefused.
-func CASOnly(store lock.Store) RawStore { return casOnly{store} }
+func CASOnly(store lock.Store) subject.RawStore { return casOnly{store} }
 
 type casOnly struct{ lock.Store }
 

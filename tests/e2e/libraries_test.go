@@ -18,10 +18,10 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/libraries/adapter"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // With the name of a library as its argument, the test binary is a client of it.
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-var librarySettings = subjects.Settings{TTL: 3 * time.Second, RenewEvery: time.Second, PollEvery: 200 * time.Millisecond, RequestTimeout: time.Second}
+var librarySettings = subject.Settings{TTL: 3 * time.Second, RenewEvery: time.Second, PollEvery: 200 * time.Millisecond, RequestTimeout: time.Second}
 
 // startClients starts a server and two clients of a library.
 func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client) {
@@ -54,9 +54,9 @@ func startClients(t *testing.T, l libraries.Library) (clients [2]*program.Client
 		t.Cleanup(process.Close)
 		began := time.Now()
 		rt := live.NewRuntime(live.NewClock(func() time.Duration { return time.Since(began) }, live.ClockConfig{}))
-		clients[i] = program.Start(subjects.Env{
+		clients[i] = program.Start(subject.Env{
 			Client: i, Owner: fmt.Sprint("c", i), Runtime: rt, Monotonic: rt.Now, Settings: librarySettings,
-			Server: subjects.Server{Address: server.Address(0), Namespace: namespace, Credentials: conn.Access},
+			Server: subject.Server{Address: server.Address(0), Namespace: namespace, Credentials: conn.Access},
 		}, process, s.Program.Can)
 	}
 	return clients
@@ -76,39 +76,39 @@ func TestLibraries(t *testing.T) {
 // A lock excludes another client and a second acquire by its own, for longer than a ttl.
 func testExclusion(t *testing.T, holder, contender *program.Client) {
 	const name = "a/B" // not a valid name in Kubernetes
-	lease, err := holder.Acquire(t.Context(), name, subjects.Options{Try: true})
+	lease, err := holder.Acquire(t.Context(), name, subject.Options{Try: true})
 	must(t, err)
 	for _, c := range []*program.Client{holder, contender} {
-		if _, err := c.Acquire(t.Context(), name, subjects.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
+		if _, err := c.Acquire(t.Context(), name, subject.Options{Try: true}); !errors.Is(err, lock.ErrHeld) {
 			t.Fatalf("a try returned %v, want ErrHeld", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), librarySettings.TTL*3/2)
 	defer cancel()
-	if _, err := contender.Acquire(ctx, name, subjects.Options{}); err == nil || ctx.Err() == nil {
+	if _, err := contender.Acquire(ctx, name, subject.Options{}); err == nil || ctx.Err() == nil {
 		t.Fatalf("an acquire returned %v, want it to wait until it is canceled", err)
 	}
 	must(t, lease.Lost().Err())
 	must(t, lease.Release(t.Context()))
-	lease, err = contender.Acquire(t.Context(), name, subjects.Options{})
+	lease, err = contender.Acquire(t.Context(), name, subject.Options{})
 	must(t, err)
 	must(t, lease.Release(t.Context()))
 }
 
 // One client holds a hundred locks, and another awaits them all.
 func testManyLocks(t *testing.T, holder, waiter *program.Client) {
-	var leases []subjects.Lease
+	var leases []subject.Lease
 	var waiters sync.WaitGroup
 	defer waiters.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for i := range 100 {
 		name := fmt.Sprint("lock-", i)
-		lease, err := holder.Acquire(ctx, name, subjects.Options{})
+		lease, err := holder.Acquire(ctx, name, subject.Options{})
 		must(t, err)
 		leases = append(leases, lease)
 		waiters.Go(func() {
-			if _, err := waiter.Acquire(ctx, name, subjects.Options{}); err != nil {
+			if _, err := waiter.Acquire(ctx, name, subject.Options{}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		})
@@ -126,7 +126,7 @@ func TestLibrariesClientGoSettings(t *testing.T) {
 		2 * time.Second: "LeaseDuration 15s, RenewDeadline 10s, RetryPeriod 2s, with ReleaseOnCancel",
 		5 * time.Second: "LeaseDuration 15s, RenewDeadline 7s, RetryPeriod 5s, with ReleaseOnCancel",
 	} {
-		if got := l.DescribeSettings(subjects.Settings{TTL: 15 * time.Second, RenewEvery: renew}); got != want {
+		if got := l.DescribeSettings(subject.Settings{TTL: 15 * time.Second, RenewEvery: renew}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -146,7 +146,7 @@ func TestLibrariesValidateSettings(t *testing.T) {
 		l, err := libraries.Find(c.name)
 		must(t, err)
 		must(t, l.ValidateSettings(librarySettings))
-		if err := l.ValidateSettings(subjects.Settings{TTL: c.ttl, RenewEvery: c.renewEvery}); err == nil || !strings.Contains(err.Error(), c.want) {
+		if err := l.ValidateSettings(subject.Settings{TTL: c.ttl, RenewEvery: c.renewEvery}); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s with ttl %s: %v, want %q", c.name, c.ttl, err, c.want)
 		}
 	}

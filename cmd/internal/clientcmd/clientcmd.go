@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Name is the name of the command.
@@ -37,7 +38,7 @@ func New(kinds []backend.Kind) *cobra.Command {
 				return err
 			}
 			open := s.New
-			s.New = func(env subjects.Env) (subjects.Locker, error) {
+			s.New = func(env subject.Env) (subject.Locker, error) {
 				o := backend.Options{PingEvery: env.Settings.TTL / 2}
 				if s.BucketTTL {
 					o.Expiry = env.Settings.TTL
@@ -46,7 +47,7 @@ func New(kinds []backend.Kind) *cobra.Command {
 				if err != nil {
 					return nil, err
 				}
-				raw, ok := store.(subjects.RawStore)
+				raw, ok := store.(subject.RawStore)
 				if !ok {
 					raw = subjects.CASOnly(store)
 				}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // server handles the harness's requests for one client of a built-in subject. The harness knows the
@@ -21,14 +22,14 @@ import (
 type server struct {
 	subject subjects.Subject
 	clock   *live.Clock
-	env     subjects.Env
+	env     subject.Env
 	skew    protocol.ClockSkew // of clock
 
 	outMu sync.Mutex
 	out   io.Writer
 
 	opened chan struct{} // closed when locker is set
-	locker subjects.Locker
+	locker subject.Locker
 
 	mu      sync.Mutex
 	calls   map[int64]call // in progress
@@ -154,14 +155,16 @@ func (s *server) init(r protocol.Request) protocol.Response {
 	if r.Settings == nil || s.env.Runtime != nil {
 		return protocol.Response{Type: protocol.Error, Message: "init must be sent once, with settings"}
 	}
-	s.env = subjects.Env{
+	s.env = subject.Env{
 		Client: r.Client, Owner: r.Owner, Runtime: live.NewRuntime(s.clock), Monotonic: s.clock.Monotonic, Wall: s.clock.Wall,
-		Settings: subjects.Settings(*r.Settings), Observe: s, Fail: fail,
+		Settings: subject.Settings(*r.Settings), Observe: s, Fail: fail,
 	}
 	if r.Server != nil {
-		s.env.Server = subjects.Server{
+		s.env.Server = subject.Server{
 			Address: r.Server.Address, Directory: r.Server.Directory, Namespace: r.Server.Namespace,
-			Credentials: subjects.Credentials{User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: r.Server.TLS},
+			Credentials: subject.Credentials{
+				User: r.Server.User, Password: r.Server.Password, Token: r.Server.Token, PEM: (*subject.PEM)(r.Server.TLS),
+			},
 		}
 	}
 	go s.open()
@@ -213,7 +216,7 @@ func (s *server) setClock(to *protocol.ClockSkew) {
 
 // heldLease is a lease that has not been released.
 type heldLease struct {
-	subjects.Lease
+	subject.Lease
 	id int64
 	// lastHeld is the latest time at which the lease was known to be held. It is guarded by
 	// server.mu.
@@ -232,7 +235,7 @@ func (s *server) acquire(ctx context.Context, r protocol.Request) {
 		return
 	}
 	started := s.now()
-	lease, err := s.locker.Acquire(ctx, r.Lock, subjects.Options{
+	lease, err := s.locker.Acquire(ctx, r.Lock, subject.Options{
 		Try: r.Try, Shared: r.Shared, NoRenewal: r.NoRenewal, WaitLimit: time.Duration(r.WaitLimit),
 	})
 	ended := s.now()
@@ -320,7 +323,7 @@ func outcome(err error) protocol.Response {
 }
 
 func (s *server) renew(ctx context.Context, h *heldLease) protocol.Response {
-	renewer, ok := h.Lease.(subjects.Renewer)
+	renewer, ok := h.Lease.(subject.Renewer)
 	if !ok {
 		return protocol.Response{Type: protocol.Error, Message: "this lock has no explicit renewal", Definite: true, Unsupported: true}
 	}
@@ -371,7 +374,7 @@ func (s *server) close() (err error) {
 	default:
 		return nil
 	}
-	if closer, ok := s.locker.(subjects.Closer); ok {
+	if closer, ok := s.locker.(subject.Closer); ok {
 		return closer.Close(context.Background())
 	}
 	for _, h := range leases {
@@ -381,7 +384,7 @@ func (s *server) close() (err error) {
 }
 
 // find returns the record of l, or nil if its acquire has not returned yet.
-func (s *server) find(l subjects.Lease) (h *heldLease) {
+func (s *server) find(l subject.Lease) (h *heldLease) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.leases {
@@ -392,15 +395,15 @@ func (s *server) find(l subjects.Lease) (h *heldLease) {
 	return nil
 }
 
-// RenewInvoked implements subjects.Observer.
-func (s *server) RenewInvoked(l subjects.Lease) {
+// RenewInvoked implements subject.Observer.
+func (s *server) RenewInvoked(l subject.Lease) {
 	if h := s.find(l); h != nil {
 		s.send(protocol.Response{Type: protocol.Renewing, Lease: h.id, At: s.now()})
 	}
 }
 
-// RenewReturned implements subjects.Observer.
-func (s *server) RenewReturned(l subjects.Lease, err error, lost bool) {
+// RenewReturned implements subject.Observer.
+func (s *server) RenewReturned(l subject.Lease, err error, lost bool) {
 	h := s.find(l)
 	if h == nil {
 		return

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // conversation drives a server that runs the reference lock on an in-memory store.
@@ -33,7 +34,7 @@ func converseWith(t *testing.T, s subjects.Subject) *conversation {
 	t.Helper()
 	store := memory.New()
 	open := s.New
-	s.New = func(env subjects.Env) (subjects.Locker, error) {
+	s.New = func(env subject.Env) (subject.Locker, error) {
 		env.Store = subjects.CASOnly(store)
 		return open(env)
 	}
@@ -145,7 +146,7 @@ func (c *conversation) expect(id int64, fields string, want protocol.ResponseTyp
 // flaky is a lock whose renewals and first release last until they are cancelled.
 type flaky struct{ releases int }
 
-func (f *flaky) Acquire(context.Context, string, subjects.Options) (subjects.Lease, error) {
+func (f *flaky) Acquire(context.Context, string, subject.Options) (subject.Lease, error) {
 	return f, nil
 }
 func (*flaky) Token() uint64                     { return 0 }
@@ -166,7 +167,7 @@ func (f *flaky) Release(ctx context.Context) error {
 }
 
 func TestServeCancelledCallsAndRetriedRelease(t *testing.T) {
-	c := converseWith(t, subjects.Subject{New: func(subjects.Env) (subjects.Locker, error) { return new(flaky), nil }})
+	c := converseWith(t, subjects.Subject{Spec: subject.Spec{New: func(subject.Env) (subject.Locker, error) { return new(flaky), nil }}})
 	c.send(initLine)
 	c.receive(1)
 	c.expect(2, `"type":"acquire","lock":"a"`, protocol.OK)

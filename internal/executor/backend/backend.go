@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/live"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Kind describes a backend and how to open it.
@@ -55,10 +55,10 @@ type Kind struct {
 	// can refuse a request in the server's name only in HTTP.
 	Protocol live.Protocol
 	// Attach returns a Store for a client that runs in a child process, on a server that the parent
-	// process has already opened. s is the subjects.Env.Server that the parent gave to the client.
+	// process has already opened. s is the subject.Env.Server that the parent gave to the client.
 	// hangUp closes the connection. Attach is nil if the backend does not support clients in child
 	// processes.
-	Attach func(ctx context.Context, s subjects.Server, o Options) (store lock.Store, hangUp func(), err error)
+	Attach func(ctx context.Context, s subject.Server, o Options) (store lock.Store, hangUp func(), err error)
 	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
 	// Faults.Start. If Restarts is nil, the server cannot be restarted.
 	Restarts func() bool
@@ -117,7 +117,7 @@ type Connection struct {
 	// Store reads and writes the records of the locks. It is nil if Kind.NoStore is set.
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
-	Access subjects.Credentials
+	Access subject.Credentials
 	// Baseline gives benchmarks the cost of a bare write, which no lock on this store can beat. It
 	// creates a record at key, which must be new, and returns a function that updates the record
 	// with one conditional write. That function calls the store's client library directly, on the

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 
 	"github.com/lockproof/lockproof/backends/file"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // File returns the backend that stores locks in a temporary directory.
@@ -54,7 +54,7 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 
 // attachFile implements Kind.Attach. It opens a store in the directory that the clients of the run
 // share.
-func attachFile(_ context.Context, s subjects.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
+func attachFile(_ context.Context, s subject.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
 	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
 	if err != nil {
 		return nil, nil, err

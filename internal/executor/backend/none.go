@@ -8,7 +8,7 @@ import (
 
 // None returns the backend that has no server. It is for locks among the processes of one host,
 // such as file locks. The clients share a temporary directory, which they find in
-// subjects.Server.Directory.
+// subject.Server.Directory.
 //
 // If the host can trace the system calls of a client's process, the calls on that directory count
 // as the client's requests, and faults can be aimed at them. Otherwise faults can act only on

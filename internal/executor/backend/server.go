@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // LibraryFaults is the value of Kind.Faults for a server of which only the address is known. It
@@ -32,7 +32,7 @@ const dialTimeout = 10 * time.Second
 // addresses (host:port) are known. Its Open function fails if a server does not accept connections.
 //
 // The backend has no Store, so it is for locks that use their own client library (see
-// subjects.Subject.RealServer). A run gives each client a proxy in front of each server, and never
+// subject.Spec.RealServer). A run gives each client a proxy in front of each server, and never
 // stops the servers. The data that the locks write is not removed afterwards, but it has names that
 // are unique to the run.
 func Server(name, address string, more ...string) Kind {
@@ -112,7 +112,7 @@ type Servers struct {
 	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
 	Dial func(ctx context.Context, via string) (*Connection, error)
 	// Access has the credentials that Connect returns if Dial is nil.
-	Access subjects.Credentials
+	Access subject.Credentials
 	// Inject is the result of Faults.
 	Inject Faults
 	// Stop implements Close. It is nil if there is nothing to stop or remove.

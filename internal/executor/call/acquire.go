@@ -12,17 +12,18 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // An acquireCall is an acquire in progress.
 type acquireCall struct {
 	t       *Thread
-	options subjects.Options
+	options subject.Options
 	// event is the template for the call's events. It has the client, the process number, the lock
 	// and the mode.
 	event history.Event
 	// locker is the locker that the client had when the call began.
-	locker subjects.Locker
+	locker subject.Locker
 	// closes is the value of Client.closes when the call began. If the two differ later, the locker
 	// was closed during the call.
 	closes int
@@ -67,7 +68,7 @@ func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error
 func (a *acquireCall) callDo(body func(*Grant)) error {
 	var g *Grant
 	released := false
-	err := a.locker.(subjects.Doer).Do(a.ctx, a.event.Lock, a.options, func(_ context.Context, lease subjects.Lease) error {
+	err := a.locker.(subject.Doer).Do(a.ctx, a.event.Lock, a.options, func(_ context.Context, lease subject.Lease) error {
 		g = a.granted(lease)
 		body(g)
 		released = g.beginRelease(g.event.Process)
@@ -93,7 +94,7 @@ func (a *acquireCall) callDo(body func(*Grant)) error {
 // shared acquire that does not wait.
 func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	lease, ok := g.lease.(subjects.Downgrader)
+	lease, ok := g.lease.(subject.Downgrader)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
@@ -107,7 +108,7 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	t.nextProcess()
 	a := t.beginAcquire(ctx, Invocation{
 		Lock:    g.event.Lock,
-		Options: subjects.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal},
+		Options: subject.Options{Try: true, Shared: true, NoRenewal: s.NoRenewal},
 	})
 	if a == nil {
 		g.recordRelease(history.Info, ByClose, 0)
@@ -246,7 +247,7 @@ func (a *acquireCall) recordWaitLimit(timedOut bool) {
 
 // returned records the result of the lock's acquire, and returns the grant or the error. It must be
 // called before anything that can block, so that the event has the time at which the call returned.
-func (a *acquireCall) returned(lease subjects.Lease, err error) (*Grant, error) {
+func (a *acquireCall) returned(lease subject.Lease, err error) (*Grant, error) {
 	if err != nil {
 		a.failed(err)
 		return nil, err
@@ -256,7 +257,7 @@ func (a *acquireCall) returned(lease subjects.Lease, err error) (*Grant, error) 
 
 // granted records a successful acquire, and returns the new grant. It starts to watch the lease, so
 // that an expiry or a loss is recorded too.
-func (a *acquireCall) granted(lease subjects.Lease) *Grant {
+func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	c := a.t.c
 	g := &Grant{
 		c:        c,

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A Client is one process that contends for locks, from its start until it crashes or the run ends.
@@ -24,13 +25,13 @@ type Client struct {
 	// rt has the client's own clock, and starts its goroutines.
 	rt lock.Runtime
 	// env is the environment with which the client opens its locker.
-	env subjects.Env
+	env subject.Env
 
 	// mu guards the fields below, and the changing state of the client's threads and grants.
 	mu sync.Mutex
 	// locker is the client's instance of the lock library. It is nil from the start of a close
 	// until a new locker has been opened.
-	locker subjects.Locker
+	locker subject.Locker
 	// closes counts the closes that have begun.
 	closes int
 	// dead is set when the client crashes. Its calls are not recorded after that.
@@ -38,7 +39,7 @@ type Client struct {
 	// threads has all threads that NewThread has returned.
 	threads []*Thread
 	// grants has the grants that may still get events, by their lease; see forgetIfDone.
-	grants map[subjects.Lease]*Grant
+	grants map[subject.Lease]*Grant
 }
 
 // A Thread is one goroutine of a client. It has at most one call in progress.
@@ -53,7 +54,7 @@ type Thread struct {
 // been recorded about that lease.
 type Grant struct {
 	c     *Client
-	lease subjects.Lease
+	lease subject.Lease
 	// event is the template for the grant's events. It has the client, the process number, the
 	// lock, the mode, the fencing token and the number of the grant.
 	event history.Event
@@ -74,7 +75,7 @@ type Grant struct {
 	// watch controls how the world polls the lease; see startWatch.
 	watch world.Watch
 	// inner is the lease that the holder got by acquiring a reentrant lock a second time, or nil.
-	inner subjects.Lease
+	inner subject.Lease
 	times Times
 }
 
@@ -155,7 +156,7 @@ func (c *Client) NewThread() *Thread {
 }
 
 // Env returns the client's index, runtime, clocks and settings. The caller must not modify it.
-func (c *Client) Env() *subjects.Env { return &c.env }
+func (c *Client) Env() *subject.Env { return &c.env }
 
 // Choose returns a random number in [0, n) that is derived from the run's seed. Each stream name
 // has its own sequence of numbers, so a draw from one stream does not change the others.
@@ -170,7 +171,7 @@ func (c *Client) Crashed() bool {
 
 // Locker returns the client's locker. It returns nil from the start of a close until a new locker
 // has been opened.
-func (c *Client) Locker() subjects.Locker {
+func (c *Client) Locker() subject.Locker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.locker
@@ -235,7 +236,7 @@ func (c *Client) ownTimes(own subjects.CallTimes, start, end *time.Duration) boo
 }
 
 // Lease returns the lease that was granted.
-func (g *Grant) Lease() subjects.Lease { return g.lease }
+func (g *Grant) Lease() subject.Lease { return g.lease }
 
 // Shared reports whether the lock was granted in shared mode.
 func (g *Grant) Shared() bool { return g.event.Mode == history.Shared }

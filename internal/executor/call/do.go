@@ -10,8 +10,8 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Do makes the call that s describes, records it in the history, and returns when the call has
@@ -137,12 +137,12 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 // reenter acquires the lock of g a second time, in shared mode if shared is set, and keeps the new
 // lease in g.inner. It returns errors.ErrUnsupported if the lease has no such call.
 func (g *Grant) reenter(ctx context.Context, shared bool) error {
-	var inner subjects.Lease
+	var inner subject.Lease
 	err := errors.ErrUnsupported
-	if l, ok := g.lease.(subjects.Reentrant); ok && !shared {
+	if l, ok := g.lease.(subject.Reentrant); ok && !shared {
 		inner, err = l.Reenter(ctx)
 	}
-	if l, ok := g.lease.(subjects.ReadReentrant); ok && shared {
+	if l, ok := g.lease.(subject.ReadReentrant); ok && shared {
 		inner, err = l.ReenterShared(ctx)
 	}
 	if err == nil {

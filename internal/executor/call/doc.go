@@ -19,7 +19,7 @@
 //   - True time is the time of the world in which the clients run, which no fault changes. The
 //     history is in true time. Each client also has a clock of its own, which faults may make
 //     wrong.
-//   - A locker is one client's instance of the lock library (subjects.Locker).
+//   - A locker is one client's instance of the lock library (subject.Locker).
 //   - A program is a subject that runs in a process of its own and is called through an adapter.
 //     Its leases are remote (subjects.Remote): this package knows about them only what the program
 //     has reported in its messages.

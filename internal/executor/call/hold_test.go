@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // stoppedMachine is a machine on which nothing runs spontaneously, like a paused process: no alarm
@@ -25,7 +26,7 @@ type stoppedMachine struct {
 	boot time.Duration
 }
 
-func (m stoppedMachine) Watch(subjects.Lease, func() bool, func() (time.Duration, bool)) world.Watch {
+func (m stoppedMachine) Watch(subject.Lease, func() bool, func() (time.Duration, bool)) world.Watch {
 	return world.Watch{}
 }
 
@@ -71,9 +72,9 @@ func newFakeRun(final bool) *fakeRun {
 }
 
 func (p *fakeRun) client(index int) *Client {
-	c := &Client{run: p.Run, m: stoppedMachine{boot: -100}, index: index, grants: map[subjects.Lease]*Grant{}}
+	c := &Client{run: p.Run, m: stoppedMachine{boot: -100}, index: index, grants: map[subject.Lease]*Grant{}}
 	c.NewThread()
-	c.rt, c.locker = stoppedRuntime{}, struct{ subjects.Locker }{}
+	c.rt, c.locker = stoppedRuntime{}, struct{ subject.Locker }{}
 	return c
 }
 
@@ -87,7 +88,7 @@ func (p *fakeRun) grantAfterWait(c *Client, invoked, at, until time.Duration) (*
 	p.now = invoked
 	l := &fakeLease{until: until + 100}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
-	o := subjects.Options{Try: true}
+	o := subject.Options{Try: true}
 	call := c.threads[0].beginAcquire(context.Background(), Invocation{Lock: "k", Options: o})
 	p.now = at
 	return call.granted(l), l
@@ -278,7 +279,7 @@ func TestHoldLateNoticeIsNoViolation(t *testing.T) {
 	first, second := p.client(0), p.client(1)
 	g, l := p.grantAt(first, 1, 11)
 	p.now = 2
-	try := subjects.Options{Try: true}
+	try := subject.Options{Try: true}
 	second.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: try}).failed(lock.ErrHeld) // contention, so that exclusion is checked
 	p.now = 4
 	g.poll()
@@ -365,7 +366,7 @@ func TestHoldOfRemoteLease(t *testing.T) {
 			fake.lost, fake.lose = context.WithCancelCause(context.Background())
 			l := &fakeRemoteLease{fakeLease: fake}
 			l.reportAt(0, 10)
-			o := subjects.Options{Try: true}
+			o := subject.Options{Try: true}
 			g := client.threads[0].beginAcquire(context.Background(), Invocation{Lock: "k", Options: o}).granted(l)
 			c.act(p, client, g, l)
 			if got := p.events(client); got != c.want {
@@ -381,7 +382,7 @@ func TestWaitLimitIsBackdated(t *testing.T) {
 	p := newFakeRun(true)
 	c := p.client(0)
 	p.now = 5
-	o := subjects.Options{WaitLimit: 110 * time.Nanosecond} // the local clock is 100 ahead of true time
+	o := subject.Options{WaitLimit: 110 * time.Nanosecond} // the local clock is 100 ahead of true time
 	a := c.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: o})
 	a.cleanup()
 	p.now = 20
@@ -399,7 +400,7 @@ func TestCloseDuringAcquireReleasesGrant(t *testing.T) {
 	p := newFakeRun(true)
 	c := p.client(0)
 	p.now = 1
-	o := subjects.Options{Try: true}
+	o := subject.Options{Try: true}
 	a := c.threads[0].beginAcquire(t.Context(), Invocation{Lock: "k", Options: o})
 	c.closes++
 	p.now = 3

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // An Invocation describes one call that a client makes. Thread.Do performs it. Fields that do not apply to
@@ -35,7 +35,7 @@ type Invocation struct {
 	Grant *Grant
 	// Options are the options of an acquire. OpReenter also uses the option Shared, and OpDowngrade
 	// uses NoRenewal.
-	subjects.Options
+	subject.Options
 	// GiveUpAfter, if positive, makes the caller cancel an acquire after this time on the client's
 	// clock. It is ignored if Options.WaitLimit is set.
 	GiveUpAfter time.Duration
@@ -43,7 +43,7 @@ type Invocation struct {
 	// sends its first write of the lock's record. This tests whether the lock undoes a write that
 	// is still on its way.
 	GiveUpAtWrite bool
-	// Body, if set, makes an acquire use the locker's Do method (subjects.Doer), which acquires the
+	// Body, if set, makes an acquire use the locker's Do method (subject.Doer), which acquires the
 	// lock, runs Body, and releases the lock.
 	Body func(*Grant)
 	// Downtime is how long the client stays down before it restarts. It applies to OpCrash, and to

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Refresh asks a program for the current state of its lease, and records what has changed. If the
@@ -53,7 +54,7 @@ func (g *Grant) ask(ctx context.Context) {
 	if g.lease.Lost().Err() == nil {
 		_ = g.Refresh(ctx)
 	}
-	asker, ok := g.lease.(subjects.ValidityChecker)
+	asker, ok := g.lease.(subject.ValidityChecker)
 	if !g.poll() || !ok {
 		return
 	}
@@ -122,7 +123,7 @@ func (g *Grant) access(f func()) error {
 // loadData reads the data that is stored with the lock, and records its value. It does nothing
 // unless the lock can store data and the scenario uses that feature.
 func (g *Grant) loadData() {
-	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data {
+	if k, ok := g.lease.(subject.DataCarrier); ok && g.c.run.scenario.Data {
 		value, _ := strconv.ParseInt(string(k.Data()), 10, 64) // a new lock has no data, which counts as 0
 		g.recordData(history.OpLoad, history.OK, value)
 	}
@@ -132,7 +133,7 @@ func (g *Grant) loadData() {
 // the store only with a later renewal or the release, so storeData records just the invoke. It does
 // nothing for a shared holder, or in the cases in which loadData does nothing.
 func (g *Grant) storeData() {
-	if k, ok := g.lease.(subjects.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
+	if k, ok := g.lease.(subject.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.dataWrites++
 		g.recordData(history.OpStore, history.Invoke, g.dataValue())
 		k.SetData(strconv.AppendInt(nil, g.dataValue(), 10))
@@ -156,7 +157,7 @@ func (g *Grant) recordData(op history.Op, phase history.Phase, value int64) {
 // returns errors.ErrUnsupported if the locker has no such call.
 func (t *Thread) inspect(ctx context.Context, name string) (err error) {
 	c := t.c
-	inspector, ok := c.Locker().(subjects.Inspector)
+	inspector, ok := c.Locker().(subject.Inspector)
 	if !ok {
 		return errors.ErrUnsupported
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // These are the values of history.Event.Detail for a release that was part of another call.
@@ -119,7 +120,7 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c := t.c
 	exit := c.Role().ExitAfterClose
 	c.mu.Lock()
-	closer, ok := c.locker.(subjects.Closer)
+	closer, ok := c.locker.(subject.Closer)
 	if !ok || c.dead {
 		c.mu.Unlock()
 		return

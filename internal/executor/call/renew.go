@@ -2,7 +2,7 @@ package call
 
 // This file records the renewals of a lease. A lock usually renews in the background, where the
 // executor cannot see the call. So the lock reports the start and the end of each renewal to its
-// Client, which implements subjects.Observer.
+// Client, which implements subject.Observer.
 
 import (
 	"context"
@@ -11,13 +11,14 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // renew renews the lease by an explicit call, or returns errors.ErrUnsupported if the lease has no
 // such call. It does not record the renewal, because the lock reports explicit renewals to the
 // Observer too.
 func (g *Grant) renew(ctx context.Context) error {
-	r, ok := g.lease.(subjects.Renewer)
+	r, ok := g.lease.(subject.Renewer)
 	if !ok {
 		return errors.ErrUnsupported
 	}
@@ -31,13 +32,13 @@ func (g *Grant) renew(ctx context.Context) error {
 	return err
 }
 
-// RenewInvoked implements subjects.Observer. It records that a renewal of l has begun.
-func (c *Client) RenewInvoked(l subjects.Lease) { c.recordRenewal(l, (*Grant).renewInvoked) }
+// RenewInvoked implements subject.Observer. It records that a renewal of l has begun.
+func (c *Client) RenewInvoked(l subject.Lease) { c.recordRenewal(l, (*Grant).renewInvoked) }
 
-// RenewReturned implements subjects.Observer. It records that a renewal of l has returned err.
+// RenewReturned implements subject.Observer. It records that a renewal of l has returned err.
 // After an error, the outcome is unknown, unless lost says that the error proves the lease to be
 // lost.
-func (c *Client) RenewReturned(l subjects.Lease, err error, lost bool) {
+func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	c.recordRenewal(l, func(g *Grant) {
 		switch {
 		case err == nil:
@@ -53,7 +54,7 @@ func (c *Client) RenewReturned(l subjects.Lease, err error, lost bool) {
 // recordRenewal finds the grant of l, calls record for it with c.mu held, and then polls the lease.
 // It does nothing if the client has crashed or the grant is unknown. A grant can be unknown because
 // a lock may begin to renew before its Acquire has returned.
-func (c *Client) recordRenewal(l subjects.Lease, record func(*Grant)) {
+func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
 	g := c.grants[l]
 	if g == nil || c.dead {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A requestCounter counts the store requests of one call, and notes how they ended. The
@@ -114,7 +115,7 @@ func (n *requestCounter) attach(ctx context.Context) context.Context {
 // A countingStore wraps a client's store, and counts each request in the requestCounter of the
 // request's context. A Wait is not counted, because it only waits for a change.
 type countingStore struct {
-	subjects.RawStore
+	subject.RawStore
 	health *serverHealth
 }
 
@@ -217,7 +218,7 @@ func (s countingStore) Delete(ctx context.Context, key string, old lock.Revision
 	return err
 }
 
-// Put implements subjects.RawStore.
+// Put implements subject.RawStore.
 func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	n := s.count(ctx)
 	rev, err := s.RawStore.Put(ctx, key, value)
@@ -226,7 +227,7 @@ func (s countingStore) Put(ctx context.Context, key string, value []byte) (lock.
 	return rev, err
 }
 
-// PutIf implements subjects.ConditionalStore. It fails if the wrapped store does not implement that
+// PutIf implements subject.ConditionalStore. It fails if the wrapped store does not implement that
 // interface.
 func (s countingStore) PutIf(
 	ctx context.Context, key string, value []byte, holds func(current []byte) bool,
@@ -238,7 +239,7 @@ func (s countingStore) PutIf(
 	return rev, err
 }
 
-// Remove implements subjects.RawStore.
+// Remove implements subject.RawStore.
 func (s countingStore) Remove(ctx context.Context, key string) error {
 	n := s.count(ctx)
 	err := s.RawStore.Remove(ctx, key)

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // failingStore returns err from Get and CompareAndSwap.
 type failingStore struct {
-	subjects.RawStore
+	subject.RawStore
 	err error
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -13,7 +13,7 @@ import (
 // Start fails if the locker cannot be opened, for example because the subject rejects the settings.
 func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	env := m.Env()
-	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subjects.Lease]*Grant{}}
+	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subject.Lease]*Grant{}}
 
 	// Connect the subject's environment to the history, so that its renewals are recorded and its
 	// requests are counted.
@@ -25,19 +25,24 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 			r.fail(fmt.Errorf("client %s: %w", env.Owner, err))
 		}
 	}
-	if node, ok := env.Node.(*sim.Node); ok && r.subject.UsesOracle {
-		c.env.Oracle = oracle{c, node.World()}
+	if node := c.Node(); node != nil && r.subject.UsesOracle {
+		c.env.Observe = oracle{Observer: c, c: c, node: node, w: node.World()}
 	}
 	c.locker, err = m.Open(c.env)
 	return c, err
 }
 
+// Node returns the simulated host on which the client runs, or nil in the live world.
+func (c *Client) Node() *sim.Node { return world.NodeOf(c.m) }
+
 // An oracle implements subjects.Oracle for one Client in the simulator. It lets the subject see the
 // true state of the simulated world, and compare that state with what the subject's own API
-// reports.
+// reports. The subject finds it in its Env.Observe; see subjects.OracleOf.
 type oracle struct {
-	c *Client
-	w *sim.World
+	subject.Observer
+	c    *Client
+	node *sim.Node
+	w    *sim.World
 }
 
 // Record returns the value that the simulated store has for key, or nil. It sends no request.
@@ -45,6 +50,9 @@ func (o oracle) Record(key string) []byte {
 	rec, _ := o.w.Peek(key)
 	return rec.Value
 }
+
+// Local reads the clock of the client's runtime, but never preempts the caller.
+func (o oracle) Local() time.Duration { return o.node.Local() }
 
 // Wall returns the time that the client's wall clock would show if that clock were exact.
 func (o oracle) Wall() time.Duration { return sim.Epoch + o.w.Now() }

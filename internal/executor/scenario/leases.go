@@ -8,17 +8,18 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
 // Settings returns the lease settings of a client: its entry in s.Leases if there is one, and
 // otherwise the scenario's own settings.
-func (s Scenario) Settings(client int) subjects.Settings {
+func (s Scenario) Settings(client int) subject.Settings {
 	l := LeaseSettings{s.TTL, s.RenewEvery, s.PollEvery, s.RequestTimeout}
 	if client < len(s.Leases) {
 		l = s.Leases[client]
 	}
-	return subjects.Settings{
+	return subject.Settings{
 		TTL:              l.TTL.D(),
 		RenewEvery:       l.RenewEvery.D(),
 		PollEvery:        l.PollEvery.D(),

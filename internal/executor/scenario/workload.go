@@ -25,7 +25,7 @@ type Workload struct {
 	// GiveUp is the probability that the context of a waiting acquire is canceled after a while.
 	GiveUp uint64 `json:"give_up_permille"`
 	// WaitLimit is the probability that a waiting acquire is given a time limit, through
-	// subjects.Options.WaitLimit.
+	// subject.Options.WaitLimit.
 	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
 	// Abandon is the probability that a client acquires a lease without renewal, and keeps it until
 	// it expires. Half of these leases are never released.
@@ -40,7 +40,7 @@ type Workload struct {
 	Renew uint64 `json:"renew_permille,omitempty"`
 	// Another is the probability that a holder acquires a second lock after an access.
 	Another uint64 `json:"another_permille,omitempty"`
-	// Do is the probability that a turn passes a function to the lock's Do method (subjects.Doer),
+	// Do is the probability that a turn passes a function to the lock's Do method (subject.Doer),
 	// instead of acquiring and releasing the lock itself.
 	Do uint64 `json:"do_permille,omitempty"`
 	// Inspect is the probability that a turn begins by looking up who holds the lock.

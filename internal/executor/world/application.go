@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/live"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A Host is the Machine on which a replica of an application runs.
@@ -30,7 +30,7 @@ type Host interface {
 	Connected() bool
 	// Direct is like Env().Server, but has the addresses of the server itself instead of those of
 	// the proxies. No network fault affects a connection to these addresses.
-	Direct() subjects.Server
+	Direct() subject.Server
 }
 
 // Start implements Host.
@@ -64,9 +64,9 @@ func (in *incarnation) Connected() bool {
 }
 
 // Direct implements Host.
-func (in *incarnation) Direct() subjects.Server {
+func (in *incarnation) Direct() subject.Server {
 	s := in.slot
-	return subjects.Server{
+	return subject.Server{
 		Addresses:   backend.Addresses(s.run.server.instance, s.index),
 		Directory:   s.run.directory,
 		Namespace:   s.run.server.namespace,

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Command returns a subject with the given name for a program that speaks the subject protocol
@@ -37,8 +38,8 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	// kept in failed, and Program.DescribeErr reports it. mu guards both variables.
 	var mu sync.Mutex
 	var failed error
-	known := map[subjects.Settings]history.Promises{}
-	promises := func(s subjects.Settings) history.Promises {
+	known := map[subject.Settings]history.Promises{}
+	promises := func(s subject.Settings) history.Promises {
 		mu.Lock()
 		defer mu.Unlock()
 		p, ok := known[s]
@@ -89,7 +90,7 @@ func (p inspectedProcess) Close() {
 // exit. env has additional environment variables. If inspect is not nil, it is called with the ID
 // of the process before the program is told to exit.
 func describeProgram(
-	ctx context.Context, command []string, s subjects.Settings, env []string, inspect func(pid int),
+	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(pid int),
 ) (program.Description, error) {
 	p, err := live.StartProcess(command, env...)
 	if err != nil {
@@ -110,7 +111,7 @@ func describeProgram(
 // If the program's description includes a reading of its wall clock, that reading must show the
 // offset. If there is no reading, verifyClock relies on inspecting the program's processes with
 // faketime.Clock.Reaches.
-func verifyClock(ctx context.Context, command []string, s subjects.Settings) (err error) {
+func verifyClock(ctx context.Context, command []string, s subject.Settings) (err error) {
 	clock, err := faketime.New()
 	if err != nil {
 		return faketime.Unsupportedf("%v", err)

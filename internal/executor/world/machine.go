@@ -10,11 +10,12 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/program"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Env implements Machine.
-func (in *incarnation) Env() subjects.Env {
-	return subjects.Env{
+func (in *incarnation) Env() subject.Env {
+	return subject.Env{
 		Client:    in.slot.index,
 		Owner:     OwnerName(in.slot.index),
 		Store:     in.store,
@@ -67,7 +68,7 @@ func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { retur
 
 // Open implements Machine. It creates the Locker in this process, in a shared process, or in a new
 // child process, depending on the subject and on whether the world shares processes.
-func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
+func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	described := in.slot.program.described
 	if described == nil {
 		return in.slot.run.Subject.New(env)
@@ -103,7 +104,7 @@ func (in *incarnation) Open(env subjects.Env) (subjects.Locker, error) {
 }
 
 // join implements Open for a client that runs in a shared process; see pool.go.
-func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
+func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
@@ -139,7 +140,7 @@ func (in *incarnation) join(env subjects.Env) (subjects.Locker, error) {
 // A late poll cannot make a correct lock fail. The time of an expiry is computed from the client's
 // clock, not taken from the poll. After a loss, the hold counts as certain only up to the previous
 // poll, which shortens the recorded hold by at most the time between two polls.
-func (in *incarnation) Watch(l subjects.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
+func (in *incarnation) Watch(l subject.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
 	every := min(max(in.slot.run.Scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 	if _, remote := l.(subjects.Remote); remote {
 		// The lease of a program changes only when a message from the program arrives, and each

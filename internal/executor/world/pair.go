@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Pair returns a subject whose even-numbered clients run a, and whose odd-numbered clients run b.
@@ -36,33 +37,35 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 			"%s and %s cannot share a store: only one needs its keys to expire", a.Name, b.Name)
 	}
 	s := subjects.Subject{
-		Name:       a.Name,
-		Members:    []subjects.Subject{a, b},
-		Digest:     a.Digest + b.Digest,
-		Contract:   a.Contract,
-		RealServer: a.RealServer,
-		BucketTTL:  a.BucketTTL,
+		Spec: subject.Spec{
+			Name:       a.Name,
+			Contract:   a.Contract,
+			RealServer: a.RealServer,
+			BucketTTL:  a.BucketTTL,
 
-		// The store must provide what either subject needs.
-		Raw:             a.Raw || b.Raw,
-		ValueConditions: a.ValueConditions || b.ValueConditions,
+			// The store must provide what either subject needs.
+			Raw:             a.Raw || b.Raw,
+			ValueConditions: a.ValueConditions || b.ValueConditions,
 
-		// A run may use only what both subjects support.
-		Preemptible: a.Preemptible && b.Preemptible,
-		SharedMode:  a.SharedMode && b.SharedMode,
-		LossSignal:  a.LossSignal && b.LossSignal,
-		Reentrant:   a.Reentrant && b.Reentrant,
-		ReadInWrite: a.ReadInWrite && b.ReadInWrite,
-		Downgrades:  a.Downgrades && b.Downgrades,
+			// A run may use only what both subjects support.
+			Preemptible: a.Preemptible && b.Preemptible,
+			SharedMode:  a.SharedMode && b.SharedMode,
+			LossSignal:  a.LossSignal && b.LossSignal,
+			Reentrant:   a.Reentrant && b.Reentrant,
+			ReadInWrite: a.ReadInWrite && b.ReadInWrite,
+			Downgrades:  a.Downgrades && b.Downgrades,
+		},
+		Members: []subjects.Subject{a, b},
+		Digest:  a.Digest + b.Digest,
 	}
-	s.Promises = func(set subjects.Settings) history.Promises {
+	s.Promises = func(set subject.Settings) history.Promises {
 		return commonPromises(a.PromisesFor(set), b.PromisesFor(set))
 	}
-	s.ValidateSettings = func(set subjects.Settings) error { return validatePair(a, b, set) }
+	s.ValidateSettings = func(set subject.Settings) error { return validatePair(a, b, set) }
 	if a.Program != nil {
 		s.Program = commonProgram(a.Program, b.Program)
 	} else {
-		s.New = func(env subjects.Env) (subjects.Locker, error) { return s.ForClient(env.Client).New(env) }
+		s.New = func(env subject.Env) (subject.Locker, error) { return s.ForClient(env.Client).New(env) }
 	}
 	return s, nil
 }
@@ -72,7 +75,7 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 // of permits and the same FencedOnly promise, because a history is checked against one set of
 // rules. The stricter rules would wrongly blame one subject, and the looser rules would wrongly
 // excuse the other.
-func validatePair(a, b subjects.Subject, set subjects.Settings) (err error) {
+func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 	p, q := a.PromisesFor(set), b.PromisesFor(set)
 	switch {
 	case a.ContractFor(p) != b.ContractFor(q):
@@ -122,7 +125,7 @@ func commonProgram(a, b *subjects.Program) *subjects.Program {
 // Unshared returns a line of text for each ability or set of promises that one member of a [Pair]
 // has but that a run of the pair does not test, because the other member differs. If s is not a
 // pair, Unshared returns nil.
-func Unshared(s subjects.Subject, set subjects.Settings) (lines []string) {
+func Unshared(s subjects.Subject, set subject.Settings) (lines []string) {
 	for _, m := range s.Members {
 		add := func(differs bool, what string) {
 			if differs {

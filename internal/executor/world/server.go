@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A Server is an open backend, on which [Server.NewLive] creates live worlds. Several worlds may
@@ -95,26 +96,26 @@ func errNeedsStore(s scenario.Scenario) error {
 		s.Subject, s.Backend)
 }
 
-// rawStore returns store as a subjects.RawStore, which adds unconditional writes to lock.Store.
+// rawStore returns store as a subject.RawStore, which adds unconditional writes to lock.Store.
 // store is nil if the backend has no Store.
 //
 // rawStore returns an error if the subject needs a kind of write that the store lacks. If the store
 // lacks unconditional writes and the subject does not need them, they fail when they are called.
-func rawStore(s scenario.Scenario, subject subjects.Subject, store lock.Store) (subjects.RawStore, error) {
+func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (subject.RawStore, error) {
 	if store == nil {
-		if !subject.RealServer {
+		if !tested.RealServer {
 			return nil, errNeedsStore(s)
 		}
 		return subjects.CASOnly(noStore{}), nil // the subject makes its own connections
 	}
-	if _, ok := store.(subjects.ConditionalStore); subject.ValueConditions && !ok {
+	if _, ok := store.(subject.ConditionalStore); tested.ValueConditions && !ok {
 		return nil, fmt.Errorf("backend %s has no writes that depend on the value, which subject %s needs; "+
 			"the simulator has them", s.Backend, s.Subject)
 	}
-	if raw, ok := store.(subjects.RawStore); ok {
+	if raw, ok := store.(subject.RawStore); ok {
 		return raw, nil
 	}
-	if subject.Raw {
+	if tested.Raw {
 		return nil, fmt.Errorf("backend %s has no unconditional writes, which subject %s needs", s.Backend, s.Subject)
 	}
 	return subjects.CASOnly(store), nil

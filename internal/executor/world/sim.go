@@ -7,9 +7,9 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -184,8 +184,16 @@ type simMachine struct {
 	*sim.Node
 }
 
-func (m *simMachine) Env() subjects.Env {
-	return subjects.Env{
+// NodeOf returns the simulated host behind m, or nil if m is not a machine of the simulator.
+func NodeOf(m Machine) *sim.Node {
+	if simulated, ok := m.(*simMachine); ok {
+		return simulated.Node
+	}
+	return nil
+}
+
+func (m *simMachine) Env() subject.Env {
+	return subject.Env{
 		Client:    m.Index(),
 		Owner:     OwnerName(m.Index()),
 		Store:     m.Store(),
@@ -193,11 +201,10 @@ func (m *simMachine) Env() subjects.Env {
 		Monotonic: m.Monotonic,
 		Wall:      m.Wall,
 		Settings:  m.w.config.Scenario.Settings(m.Index()),
-		Node:      m.Node,
 	}
 }
 
-func (m *simMachine) Open(env subjects.Env) (subjects.Locker, error) {
+func (m *simMachine) Open(env subject.Env) (subject.Locker, error) {
 	return m.w.config.Subject.New(env)
 }
 
@@ -208,7 +215,7 @@ func (m *simMachine) Access(ctx context.Context, f func()) error { return m.Roun
 // Watch implements Machine. It polls in two ways. An alarm of the simulator polls at the exact
 // instant at which the lease expires, even if the client is paused then. And a task of the client
 // waits until the lock reports the end of the lease, polls once, and exits.
-func (m *simMachine) Watch(l subjects.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
+func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
 	var alarm sim.Alarm
 	var arm func(until time.Duration)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/live"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A slot holds the state of a live client that survives crashes. The client runs as a series of
@@ -37,7 +37,7 @@ type slot struct {
 	// program tracks the client's child processes, if the subject is a program or an application.
 	program programState
 	// access has the credentials with which those processes connect to the server.
-	access subjects.Credentials
+	access subject.Credentials
 	// pool provides the shared processes in which the client runs. It is nil if the client does not
 	// share a process.
 	pool *pool
@@ -62,7 +62,7 @@ type incarnation struct {
 	// disconnect closes the connection that store uses.
 	disconnect func()
 	// server tells an external subject how to reach the server. It is zero for other subjects.
-	server subjects.Server
+	server subject.Server
 	// endpoints has the addresses to which an external subject connects, one on each of the
 	// client's proxies.
 	endpoints []*live.Endpoint
@@ -127,7 +127,7 @@ func (s *slot) proxyAddress() string {
 // and fills in in.server. Each incarnation has its own endpoints so that a crash can disconnect it
 // for good. The goroutines of a crashed library keep running in this process, and could otherwise
 // reconnect and keep the lock alive.
-func (in *incarnation) openEndpoints(access subjects.Credentials) error {
+func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	l := in.slot.run
 	// If the server uses TLS, the endpoints decrypt the traffic so that the proxies can see the
 	// requests. The client then needs credentials for the endpoints instead of the server.
@@ -141,7 +141,7 @@ func (in *incarnation) openEndpoints(access subjects.Credentials) error {
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
-	*s = subjects.Server{
+	*s = subject.Server{
 		Directory:   l.directory,
 		Namespace:   l.server.namespace,
 		Lifetime:    in.runtime.Context(),

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -102,10 +103,10 @@ type Client interface {
 type Machine interface {
 	// Env returns the environment in which the subject runs. The fields through which the subject
 	// reports to the executor, such as Observe and Fail, are left for the caller to set.
-	Env() subjects.Env
+	Env() subject.Env
 	// Open creates the subject's Locker for this client. If the subject is a program, Open starts
 	// the program, which then ends with the machine.
-	Open(subjects.Env) (subjects.Locker, error)
+	Open(subject.Env) (subject.Locker, error)
 	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. stream
 	// names what is being chosen. Each stream is a separate sequence, so that one kind of choice
 	// does not depend on how many choices of another kind were made.
@@ -117,7 +118,7 @@ type Machine interface {
 	// records the state of the lease, and returns false once that state can no longer change.
 	// nextExpiry returns the local time at which the lease will expire, or false if no expiry lies
 	// ahead.
-	Watch(l subjects.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
+	Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
 	// ReachedAt returns the true time, rounded down, at which the client's clock reached the
 	// reading local. ok is false if the clock had not reached that reading by the true time now.
 	ReachedAt(local, now time.Duration) (at time.Duration, ok bool)

@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -274,22 +275,22 @@ func TestCampaignValidatesBeforeRunning(t *testing.T) {
 // over is closed.
 func spinAfter(t *testing.T, acquires int, over <-chan struct{}) subjects.Subject {
 	t.Helper()
-	subject, err := registry.Find(reference.Name)
+	tested, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		locker, err := open(env)
 		asked := 0
-		return lockerFunc(func(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+		return lockerFunc(func(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 			if asked++; env.Client == 1 && asked > acquires {
 				spin(over)
 			}
 			return locker.Acquire(ctx, name, o)
 		}), err
 	}
-	return subject
+	return tested
 }
 
 func spin(over <-chan struct{}) {
@@ -307,9 +308,9 @@ func spinDone(c <-chan struct{}) bool {
 	}
 }
 
-type lockerFunc func(context.Context, string, subjects.Options) (subjects.Lease, error)
+type lockerFunc func(context.Context, string, subject.Options) (subject.Lease, error)
 
-func (f lockerFunc) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (f lockerFunc) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	return f(ctx, name, o)
 }
 

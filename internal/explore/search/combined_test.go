@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func TestCombinedPassesAllFaults(t *testing.T) {
@@ -53,24 +54,24 @@ func TestCombinedReplaysFromFile(t *testing.T) {
 }
 
 func TestCombinedViolationIsShrunkToItsFeature(t *testing.T) {
-	subject := reference.Combined()
-	withFeatures := subject.WithFeatures
-	subject.WithFeatures = func(names []string) (subjects.Subject, error) {
+	tested := reference.Combined()
+	withFeatures := tested.WithFeatures
+	tested.WithFeatures = func(names []string) (subjects.Subject, error) {
 		s, err := withFeatures(names)
 		open := s.New
-		s.New = func(env subjects.Env) (subjects.Locker, error) {
-			env.Oracle.Check(!slices.Contains(names, "warning"), "broke a claim")
+		s.New = func(env subject.Env) (subject.Locker, error) {
+			subjects.OracleOf(env).Check(!slices.Contains(names, "warning"), "broke a claim")
 			return open(env)
 		}
 		return s, err
 	}
-	s := fixture.Draw(t, light(fixture.Short(t, subject.Name, "none")), 1)
+	s := fixture.Draw(t, light(fixture.Short(t, tested.Name, "none")), 1)
 	s.Features = []string{"fair", "warning", "panics"}
-	r, err := random.Run(t.Context(), subject, s)
+	r, err := random.Run(t.Context(), tested, s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err = Shrink(t.Context(), subject, r); err != nil {
+	if r, err = Shrink(t.Context(), tested, r); err != nil {
 		t.Fatal(err)
 	}
 	if p, _ := r.Verdict.Property(random.APIContract); r.Verdict.Verdict != verdict.Violation || !strings.HasSuffix(p.Detail, "broke a claim; features: warning") {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/servers/local"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const (
@@ -66,7 +66,7 @@ func (i image) start(ctx context.Context) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := At(i.server, c.address, subjects.Credentials{})
+	s := At(i.server, c.address, subject.Credentials{})
 	s.description, s.stop = i.reference+" in Docker", c.stop
 	ctx, cancel := context.WithTimeout(ctx, containerStartTimeout)
 	defer cancel()

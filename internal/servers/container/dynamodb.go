@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/local"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func (s *Server) askDynamoDB(ctx context.Context) (address, description string, err error) {
@@ -22,7 +22,7 @@ func (s *Server) askDynamoDB(ctx context.Context) (address, description string, 
 		return "", "", err
 	}
 	if key := os.Getenv("AWS_ACCESS_KEY_ID"); key != "" {
-		s.access = subjects.Credentials{User: key, Password: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN")}
+		s.access = subject.Credentials{User: key, Password: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN")}
 	}
 	client, closeIdle := s.DynamoDB("")
 	defer closeIdle()
@@ -37,8 +37,8 @@ func hostPort(u *url.URL) string {
 
 // AWSCredentials returns the key, secret and session token of a client of DynamoDB. For an external server,
 // AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN apply if they are set.
-func (s *Server) AWSCredentials() subjects.Credentials {
-	return cmp.Or(s.access, subjects.Credentials{User: local.DynamoDBKey, Password: local.DynamoDBKey})
+func (s *Server) AWSCredentials() subject.Credentials {
+	return cmp.Or(s.access, subject.Credentials{User: local.DynamoDBKey, Password: local.DynamoDBKey})
 }
 
 // DynamoDB returns a new client, and a function that closes its idle connections. If via is not empty, it is

@@ -21,7 +21,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/local"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // identifyTimeout bounds the first requests to a server that is not a child process.
@@ -82,7 +82,7 @@ func orDocker[T any](ctx context.Context, child, docker func(context.Context) (T
 type Server struct {
 	address, description string
 	url                  string // in the form of the server's environment variable
-	access               subjects.Credentials
+	access               subject.Credentials
 	kubeconfig           *rest.Config   // set if a Kubernetes cluster is known by its kubeconfig file
 	process              *local.Process // nil unless it is a child process
 	stop                 func() error   // nil for an external server
@@ -135,7 +135,7 @@ func Start(ctx context.Context, name string) (*Server, error) {
 }
 
 // At returns the server of the named kind that is running at address.
-func At(name, address string, access subjects.Credentials) *Server {
+func At(name, address string, access subject.Credentials) *Server {
 	return &Server{address: address, url: fmt.Sprintf(drivers[name].url, address), access: access}
 }
 
@@ -148,7 +148,7 @@ func Child(name string, p *local.Process) *Server {
 
 // OfParent is like [At] for the server that Start returned to the parent of this process. The URL of an
 // external one is in the inherited environment.
-func OfParent(name, address string, access subjects.Credentials) *Server {
+func OfParent(name, address string, access subject.Credentials) *Server {
 	k, _ := local.FindKind(local.Kinds(), name)
 	s := At(name, address, access)
 	s.url = cmp.Or(os.Getenv(k.Variable), s.url)

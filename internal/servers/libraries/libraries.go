@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Library is a lock library.
@@ -21,9 +21,9 @@ type Library struct {
 	// Ordered is set if the library serves its waiters in order.
 	Ordered bool
 	// ValidateSettings, if set, returns an error if the library cannot be configured with the settings.
-	ValidateSettings func(subjects.Settings) error
+	ValidateSettings func(subject.Settings) error
 	// DescribeSettings, if set, returns the library's own configuration for the settings.
-	DescribeSettings func(subjects.Settings) string
+	DescribeSettings func(subject.Settings) string
 }
 
 // All returns the libraries.
@@ -56,7 +56,7 @@ func Find(name string) (Library, error) {
 // shorter one.
 const minEtcdTTL = 2 * time.Second
 
-func validateEtcd(s subjects.Settings) error {
+func validateEtcd(s subject.Settings) error {
 	if s.TTL < minEtcdTTL || s.TTL%time.Second != 0 {
 		return fmt.Errorf("ttl %s: an etcd lease must be whole seconds and at least %s", s.TTL, minEtcdTTL)
 	}
@@ -74,7 +74,7 @@ func RenewDeadline(ttl, retryPeriod time.Duration) time.Duration {
 // electionJitter is leaderelection.JitterFactor.
 const electionJitter = 1.2
 
-func validateElection(s subjects.Settings) error {
+func validateElection(s subject.Settings) error {
 	if s.TTL%time.Second != 0 {
 		return fmt.Errorf("ttl %s: the duration of a Lease must be whole seconds", s.TTL)
 	}
@@ -84,7 +84,7 @@ func validateElection(s subjects.Settings) error {
 	return nil
 }
 
-func describeElection(s subjects.Settings) string {
+func describeElection(s subject.Settings) string {
 	return fmt.Sprintf("LeaseDuration %s, RenewDeadline %s, RetryPeriod %s, with ReleaseOnCancel",
 		s.TTL, RenewDeadline(s.TTL, s.RenewEvery).Truncate(time.Millisecond), s.RenewEvery.Round(time.Millisecond))
 }

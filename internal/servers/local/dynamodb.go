@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // DynamoDB Local accepts any alphanumeric key, as both parts of the credentials. It runs with
@@ -37,7 +37,7 @@ func prepareDynamoDB(_ context.Context, install string, scratch *tempdir.Dir) (*
 		tables = scratch
 	}
 	return &Process{
-		Access: subjects.Credentials{User: DynamoDBKey, Password: DynamoDBKey},
+		Access: subject.Credentials{User: DynamoDBKey, Password: DynamoDBKey},
 		name:   "DynamoDB Local", dir: tables, scratch: scratch, quit: os.Kill, create: createTable,
 		command: func(port int) (*exec.Cmd, error) {
 			classPath := install + string(os.PathListSeparator) + filepath.Join(install, "*")

@@ -20,9 +20,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Files in the API server's temporary directory.
@@ -83,7 +82,7 @@ func prepareKubernetes(ctx context.Context, program string, dir *tempdir.Dir) (*
 
 // writeCredentials writes the server's certificate, key and tokens to dir, and returns the
 // credentials of the administrator.
-func writeCredentials(dir string) (c subjects.Credentials, err error) {
+func writeCredentials(dir string) (c subject.Credentials, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return c, err
@@ -105,7 +104,7 @@ func writeCredentials(dir string) (c subjects.Credentials, err error) {
 	keyDER, keyErr := x509.MarshalECPrivateKey(key)
 	encode := func(kind string, der []byte) []byte { return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}) }
 	roots := encode("CERTIFICATE", authorityDER)
-	c.Token, c.PEM = rand.Text(), &protocol.TLS{ServerName: loopbackHost, Roots: string(roots)}
+	c.Token, c.PEM = rand.Text(), &subject.PEM{ServerName: loopbackHost, Roots: string(roots)}
 	c.TLS = &tls.Config{ServerName: loopbackHost, RootCAs: x509.NewCertPool()}
 	c.TLS.RootCAs.AppendCertsFromPEM(roots)
 	tokens := c.Token + ",admin,admin,system:masters\n" + UnprivilegedToken(c.Token) + ",nobody,nobody,\n"

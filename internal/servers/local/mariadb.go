@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // mariaDBUser is the administrator, and also the password: some programs refuse an empty one.
@@ -38,7 +38,7 @@ func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Pro
 		return cmd, withoutRoot(cmd, dir.Path(), "mysql", "nobody")
 	}
 	p := &Process{
-		Access: subjects.Credentials{User: mariaDBUser, Password: mariaDBUser},
+		Access: subject.Credentials{User: mariaDBUser, Password: mariaDBUser},
 		name:   "MariaDB", quit: syscall.SIGTERM,
 		command: func(port int) (*exec.Cmd, error) {
 			return command(program, "--bind-address="+loopbackHost, "--port="+strconv.Itoa(port), "--socket=socket",

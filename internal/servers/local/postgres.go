@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // postgresData is the data directory inside the temporary one.
@@ -35,7 +35,7 @@ var postgresKind = Kind{Name: "postgres", Variable: PostgresVariable, locate: po
 func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*Process, error) {
 	data := filepath.Join(dir.Path(), postgresData)
 	p := &Process{
-		Access: subjects.Credentials{User: postgresUser},
+		Access: subject.Credentials{User: postgresUser},
 		name:   "PostgreSQL", now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/faketime"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const (
@@ -35,7 +35,7 @@ const (
 // directory. It is safe for concurrent use.
 type Process struct {
 	// Access has the credentials of an administrator.
-	Access subjects.Credentials
+	Access subject.Credentials
 
 	name    string // for messages
 	dir     *tempdir.Dir

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 var s3Package = condaPackage{server: "s3", title: "SeaweedFS", name: "seaweedfs", version: "4.18", program: "weed", size: "80 MB"}
@@ -24,7 +24,7 @@ const s3Key = "anonymous"
 
 // prepareS3 returns SeaweedFS with its S3 gateway, which has conditional writes. A namespace is a bucket.
 func prepareS3(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
-	p := &Process{Access: subjects.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", quit: os.Kill}
+	p := &Process{Access: subject.Credentials{User: s3Key, Password: s3Key}, name: "SeaweedFS", quit: os.Kill}
 	master, filer := p.extraPort(), p.extraPort()
 	args := []string{"-logtostderr", "server", "-dir=.", "-ip=" + loopbackHost, "-s3", "-s3.iam=false", "-s3.port.iceberg=0",
 		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-master.volumeSizeLimitMB=64", "-volume.max=100",

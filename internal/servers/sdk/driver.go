@@ -9,14 +9,14 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // client is a client of a store's SDK, with what it can do in the namespace of a run.
 type client struct {
-	access       subjects.Credentials // for subjects that bring their own SDK
-	create, drop task                 // of the namespace
+	access       subject.Credentials // for subjects that bring their own SDK
+	create, drop task                // of the namespace
 	open         func(context.Context) (lock.Store, error)
 	baseline     func(ctx context.Context, key string) (backend.Swap, error)
 	close        func()
@@ -76,7 +76,7 @@ func (d driver) complete(k backend.Kind) backend.Kind {
 			return instance, err
 		}
 	}
-	k.Attach = setup.AttachWith(func(ctx context.Context, s subjects.Server, o backend.Options) (*backend.Connection, error) {
+	k.Attach = setup.AttachWith(func(ctx context.Context, s subject.Server, o backend.Options) (*backend.Connection, error) {
 		return d.connector(find(k.Server, s.Address, s.Credentials), o)(ctx, s.Address)
 	})
 	return k

@@ -19,9 +19,9 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -199,7 +199,7 @@ type counter struct {
 // A protocol-aware proxy drops and duplicates single requests of an unmodified SDK, without
 // breaking its connection.
 func TestProxyFaultsSingleRequests(t *testing.T) {
-	for name, connect := range map[string]func(*testing.T, string, subjects.Credentials) counter{
+	for name, connect := range map[string]func(*testing.T, string, subject.Credentials) counter{
 		"nats": natsCounter, "dynamodb": dynamodbCounter,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -275,7 +275,7 @@ func loseAndRepeat(t *testing.T, c counter, targets live.Targets) {
 }
 
 // natsCounter counts by the revisions of a key.
-func natsCounter(t *testing.T, address string, _ subjects.Credentials) counter {
+func natsCounter(t *testing.T, address string, _ subject.Credentials) counter {
 	t.Helper()
 	conn, err := nats.Connect("nats://" + address)
 	if err != nil {
@@ -306,7 +306,7 @@ func natsCounter(t *testing.T, address string, _ subjects.Credentials) counter {
 }
 
 // dynamodbCounter counts by an update that adds to a list.
-func dynamodbCounter(t *testing.T, address string, a subjects.Credentials) counter {
+func dynamodbCounter(t *testing.T, address string, a subject.Credentials) counter {
 	t.Helper()
 	api := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1", Retryer: aws.NopRetryer{},

@@ -17,9 +17,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // layout opens a store on a namespace.
@@ -85,18 +84,18 @@ func createNamespaces(ctx context.Context, client dynamic.Interface, o backend.O
 }
 
 // kubernetesAccess returns the credentials of config, for a client that connects through a proxy.
-func kubernetesAccess(config *rest.Config) (subjects.Credentials, error) {
+func kubernetesAccess(config *rest.Config) (subject.Credentials, error) {
 	config = rest.CopyConfig(config)
 	if err := rest.LoadTLSFiles(config); err != nil {
-		return subjects.Credentials{}, err
+		return subject.Credentials{}, err
 	}
 	t := config.TLSClientConfig
 	if base, _, err := rest.DefaultServerUrlFor(config); err == nil && t.ServerName == "" {
 		t.ServerName = base.Hostname()
 	}
-	pem := &protocol.TLS{ServerName: t.ServerName, Roots: string(t.CAData), Certificate: string(t.CertData), Key: string(t.KeyData)}
+	pem := &subject.PEM{ServerName: t.ServerName, Roots: string(t.CAData), Certificate: string(t.CertData), Key: string(t.KeyData)}
 	tlsConfig, err := rest.TLSConfigFor(config)
-	return subjects.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig, PEM: pem}, err
+	return subject.Credentials{User: config.Username, Password: config.Password, Token: config.BearerToken, TLS: tlsConfig, PEM: pem}, err
 }
 
 // kubernetesBaseline returns a Lease update through client-go, without rate limiting. The

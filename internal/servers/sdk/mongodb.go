@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func dialMongoDB(_ context.Context, s *container.Server, via string, o backend.Options) (*client, error) {
@@ -27,7 +27,7 @@ func dialMongoDB(_ context.Context, s *container.Server, via string, o backend.O
 	database, uri := c.Database(connect.MongoDatabase), options.Client().ApplyURI(s.URL())
 	auth := cmp.Or(uri.Auth, &options.Credential{})
 	return &client{
-		access: subjects.Credentials{User: auth.Username, Password: auth.Password, TLS: uri.TLSConfig},
+		access: subject.Credentials{User: auth.Username, Password: auth.Password, TLS: uri.TLSConfig},
 		create: func(ctx context.Context) error {
 			return mongodb.CreateCollection(ctx, database, mongodb.CollectionConfig{Name: o.Namespace})
 		},

@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func dialPostgres(ctx context.Context, s *container.Server, via string, o backend.Options) (*client, error) {
@@ -24,7 +24,7 @@ func dialPostgres(ctx context.Context, s *container.Server, via string, o backen
 	}
 	config := pool.Config().ConnConfig
 	return &client{
-		access: subjects.Credentials{User: config.User, Password: config.Password, TLS: config.TLSConfig},
+		access: subject.Credentials{User: config.User, Password: config.Password, TLS: config.TLSConfig},
 		create: func(ctx context.Context) error {
 			return errors.Join(postgres.CreateTable(ctx, pool, o.Namespace), postgres.CreateTable(ctx, pool, setup.BaselineNamespace(o)))
 		},

@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/setup"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func dialRedis(_ context.Context, s *container.Server, via string, o backend.Options) (*client, error) {
@@ -21,7 +21,7 @@ func dialRedis(_ context.Context, s *container.Server, via string, o backend.Opt
 		return nil, err
 	}
 	return &client{
-		access: subjects.Credentials{User: c.Options().Username, Password: c.Options().Password, TLS: c.Options().TLSConfig},
+		access: subject.Credentials{User: c.Options().Username, Password: c.Options().Password, TLS: c.Options().TLSConfig},
 		drop:   func(ctx context.Context) error { return dropRedis(ctx, c, o) },
 		open: func(ctx context.Context) (lock.Store, error) {
 			return redis.Open(ctx, c, redis.Config{Prefix: o.Namespace + ":", Logger: setup.NoWarnings})

@@ -24,10 +24,10 @@ import (
 	"github.com/lockproof/lockproof/internal/servers"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -71,7 +71,7 @@ func TestLockHandOff(t *testing.T) {
 				t.Error("Describe returned nothing")
 			}
 			var stores []lock.Store
-			var access subjects.Credentials
+			var access subject.Credentials
 			for i := range 2 {
 				c, err := opened.Connect(t.Context(), i, proxied(t, opened.Address(i)))
 				if err != nil {
@@ -81,7 +81,7 @@ func TestLockHandOff(t *testing.T) {
 				stores, access = append(stores, c.Store), c.Access
 			}
 			if k.Attach != nil {
-				server := subjects.Server{Address: proxied(t, opened.Address(2)), Namespace: "lockproof-target-test", Credentials: access}
+				server := subject.Server{Address: proxied(t, opened.Address(2)), Namespace: "lockproof-target-test", Credentials: access}
 				server.Directory = backend.Directory(opened) + "/locks" // of the file store
 				store, closeStore, err := k.Attach(t.Context(), server, backend.Options{})
 				if err != nil {
@@ -211,7 +211,7 @@ func TestUnknownBackendAndUnsupportedExpiry(t *testing.T) {
 
 // An SDK that connects by itself can use the connection's credentials to reach the run's data.
 func TestCredentialsWorkForSDKs(t *testing.T) {
-	for name, look := range map[string]func(t *testing.T, address, namespace string, a subjects.Credentials) error{
+	for name, look := range map[string]func(t *testing.T, address, namespace string, a subject.Credentials) error{
 		"nats": accessNATS, "dynamodb": accessDynamoDB, "kubernetes": accessKubernetes,
 	} {
 		for from, find := range map[string]func(testing.TB, string) backend.Kind{"sdk": sdk.Backend, "testbed": servers.Backend} {
@@ -285,12 +285,12 @@ func TestExternalNATSCredentials(t *testing.T) {
 	if err := accessNATS(t, via, "lockproof-target-test", c.Access); err != nil {
 		t.Error(err)
 	}
-	if err := accessNATS(t, via, "lockproof-target-test", subjects.Credentials{}); err == nil {
+	if err := accessNATS(t, via, "lockproof-target-test", subject.Credentials{}); err == nil {
 		t.Error("the server accepts clients without credentials")
 	}
 }
 
-func accessNATS(t *testing.T, address, bucket string, a subjects.Credentials) error {
+func accessNATS(t *testing.T, address, bucket string, a subject.Credentials) error {
 	conn, err := nats.Connect("nats://"+address, nats.UserInfo(a.User, a.Password))
 	if err != nil {
 		return err
@@ -304,7 +304,7 @@ func accessNATS(t *testing.T, address, bucket string, a subjects.Credentials) er
 	return err
 }
 
-func accessDynamoDB(t *testing.T, address, table string, a subjects.Credentials) error {
+func accessDynamoDB(t *testing.T, address, table string, a subject.Credentials) error {
 	api := dynamodb.New(dynamodb.Options{
 		BaseEndpoint: aws.String("http://" + address), Region: "us-east-1",
 		Credentials: credentials.NewStaticCredentialsProvider(a.User, a.Password, a.Token),
@@ -313,7 +313,7 @@ func accessDynamoDB(t *testing.T, address, table string, a subjects.Credentials)
 	return err
 }
 
-func accessKubernetes(t *testing.T, address, namespace string, a subjects.Credentials) error {
+func accessKubernetes(t *testing.T, address, namespace string, a subject.Credentials) error {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address+"/api/v1/namespaces/"+namespace, nil)
 	if err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/servers/require"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const (
@@ -62,12 +62,12 @@ func WithAdminTimeout(f func(ctx context.Context) error) error {
 }
 
 // AttachFunc is the type of backend.Kind.Attach.
-type AttachFunc = func(context.Context, subjects.Server, backend.Options) (lock.Store, func(), error)
+type AttachFunc = func(context.Context, subject.Server, backend.Options) (lock.Store, func(), error)
 
 // AttachWith returns a backend.Kind.Attach that uses the store of the connection that
 // dial returns. The options passed to dial name the run's namespace.
-func AttachWith(dial func(context.Context, subjects.Server, backend.Options) (*backend.Connection, error)) AttachFunc {
-	return func(ctx context.Context, s subjects.Server, o backend.Options) (lock.Store, func(), error) {
+func AttachWith(dial func(context.Context, subject.Server, backend.Options) (*backend.Connection, error)) AttachFunc {
+	return func(ctx context.Context, s subject.Server, o backend.Options) (lock.Store, func(), error) {
 		o.Namespace = s.Namespace
 		c, err := dial(ctx, s, o)
 		if err != nil {

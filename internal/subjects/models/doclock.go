@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const docLockSource = "a model of the protocol of doclock at e207442, from its description; not the library itself"
@@ -18,10 +19,13 @@ const docLockSource = "a model of the protocol of doclock at e207442, from its d
 // DocLock returns a model of doclock that uses a new Lock object for each acquire.
 func DocLock() subjects.Subject {
 	return subjects.Subject{
-		Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
-		Source: docLockSource, Breaks: "mutual-exclusion", Raw: true, LossSignal: true, Promises: docLockPromises,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return &docLocker{env: env}, nil },
+		Spec: subject.Spec{
+			Name: "doclock", Summary: "doclock e207442: a document with an expiry time by the wall clock, deleted by Unlock",
+			Source: docLockSource, Raw: true, LossSignal: true, Promises: docLockPromises,
+			Contract: history.Contract{Lease: history.Renewed},
+			New:      func(env subject.Env) (subject.Locker, error) { return &docLocker{env: env}, nil },
+		},
+		Breaks: "mutual-exclusion",
 	}
 }
 
@@ -29,7 +33,7 @@ func DocLock() subjects.Subject {
 func DocLockReused() subjects.Subject {
 	s := DocLock()
 	s.Name, s.Summary = "doclock-reused", "doclock e207442: one Lock object, locked again after Unlock"
-	s.New = func(env subjects.Env) (subjects.Locker, error) {
+	s.New = func(env subject.Env) (subject.Locker, error) {
 		return &docLocker{env: env, cache: map[string]*docLock{}}, nil
 	}
 	return s
@@ -38,13 +42,13 @@ func DocLockReused() subjects.Subject {
 // docLockPromises returns only what the library documents: it is a mutex, and Unlock removes the
 // lock. The loss channel is closed with no deadline, so LossNotice is not promised. A TTL is
 // mentioned, but not what it guarantees.
-func docLockPromises(subjects.Settings) history.Promises {
+func docLockPromises(subject.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
 // docLocker creates Lock objects, or caches one per lock.
 type docLocker struct {
-	env   subjects.Env
+	env   subject.Env
 	cache map[string]*docLock // nil if objects are not reused
 }
 
@@ -57,9 +61,9 @@ type docLocker struct {
 //	               anything else                                               "lost"
 //	Unlock         Delete, no revision
 type docLock struct {
-	env   subjects.Env
+	env   subject.Env
 	name  string
-	mu    *subjects.Mutex
+	mu    *subject.Mutex
 	actor uint64 // 0 after an Unlock
 	held  bool
 }
@@ -93,7 +97,7 @@ func (l *docLock) leased(d *docRecord, actor uint64) bool {
 
 // get reads the document into d. If there is none, d is unchanged.
 func (l *docLock) get(ctx context.Context, d *docRecord) error {
-	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := l.env.Store.Get(ctx, l.name)
 	if err != nil {
@@ -105,7 +109,7 @@ func (l *docLock) get(ctx context.Context, d *docRecord) error {
 
 // put writes d, conditionally if it has a revision.
 func (l *docLock) put(ctx context.Context, d *docRecord) error {
-	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(d)
 	if err != nil {
@@ -124,10 +128,10 @@ func (l *docLock) put(ctx context.Context, d *docRecord) error {
 }
 
 // Acquire calls Lock. The library has no TryLock; with o.Try the model gives up instead of waiting.
-func (d *docLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (d *docLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	l := d.cache[name]
 	if l == nil {
-		l = &docLock{env: d.env, name: name, mu: subjects.NewMutex(d.env.Runtime)}
+		l = &docLock{env: d.env, name: name, mu: subject.NewMutex(d.env.Runtime)}
 		for l.actor == 0 {
 			l.actor = d.env.Runtime.Uint64()
 		}
@@ -138,7 +142,7 @@ func (d *docLocker) Acquire(ctx context.Context, name string, o subjects.Options
 	return l.lock(ctx, o)
 }
 
-func (l *docLock) lock(ctx context.Context, o subjects.Options) (subjects.Lease, error) {
+func (l *docLock) lock(ctx context.Context, o subject.Options) (subject.Lease, error) {
 	if err := l.mu.Lock(ctx); err != nil {
 		return nil, err
 	}
@@ -189,7 +193,7 @@ type docLease struct {
 
 func (l *docLease) renewLoop(actor uint64) {
 	d := newDocRecord()
-	ticker := subjects.NewTicker(l.l.env.Runtime, l.l.renewEvery())
+	ticker := subject.NewTicker(l.l.env.Runtime, l.l.renewEvery())
 	for ticker.Wait(context.Background()) == nil {
 		l.l.env.Observe.RenewInvoked(l)
 		err := l.l.extend(&d, actor)
@@ -225,7 +229,7 @@ func (l *docLock) unlock(ctx context.Context) error {
 		return err
 	}
 	defer l.mu.Unlock()
-	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	err := l.env.Store.Remove(ctx, l.name)
 	l.actor, l.held = 0, false

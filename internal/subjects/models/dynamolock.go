@@ -12,24 +12,28 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // DynamoLock returns a model of dynamolock.
 func DynamoLock() subjects.Subject {
 	return subjects.Subject{
-		Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
-		Source:          "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
-		Breaks:          "mutual-exclusion", // if a holder is suspended
-		ValueConditions: true, Promises: dynamoLockPromises,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return newDynamoLocker(env), nil },
+		Spec: subject.Spec{
+			Name: "dynamolock", Summary: "dynamolock v5: a row in DynamoDB, taken over if its version has not changed for a lease",
+			Source: "a model of the protocol of dynamolock v5 at 6e19a15, from its description; not the library itself",
+			// if a holder is suspended
+			ValueConditions: true, Promises: dynamoLockPromises,
+			Contract: history.Contract{Lease: history.Renewed},
+			New:      func(env subject.Env) (subject.Locker, error) { return newDynamoLocker(env), nil },
+		},
+		Breaks: "mutual-exclusion",
 	}
 }
 
 // dynamoLockPromises returns what the library documents: a lock is stale once its row has not
 // changed for a lease duration, regardless of wall clocks, and releasing a lock that was taken over
 // is an error. Clock rates are not mentioned, so the lease may be shorter by the allowed drift.
-func dynamoLockPromises(s subjects.Settings) history.Promises {
+func dynamoLockPromises(s subject.Settings) history.Promises {
 	return history.Promises{
 		ShortestLease: history.LeasePromises(s.TTL, s.MaxClockDriftPPM).ShortestLease,
 		Release:       history.ReleaseProvesHeld,
@@ -48,7 +52,7 @@ func dynamoLockPromises(s subjects.Settings) history.Promises {
 // on Linux stops during suspend. The optional session monitor is not modeled; a holder polls
 // IsExpired.
 type dynamoLocker struct {
-	env   subjects.Env
+	env   subject.Env
 	owner string
 
 	mu   sync.Mutex // never held across a call of the runtime or the store
@@ -73,7 +77,7 @@ type dynamoRow struct {
 	Released bool          `json:"released,omitempty"`
 }
 
-func newDynamoLocker(env subjects.Env) *dynamoLocker {
+func newDynamoLocker(env subject.Env) *dynamoLocker {
 	d := &dynamoLocker{env: env, owner: randomID(env.Runtime)}
 	env.Runtime.Go(d.heartbeats)
 	return d
@@ -102,7 +106,7 @@ func rowOwnedBy(owner string, version uint64) func(current []byte) bool {
 
 // read returns the row, or nil if there is none.
 func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error) {
-	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, d.env.Runtime, d.env.Settings.RequestTimeout)
 	defer stop()
 	r, err := d.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -116,7 +120,7 @@ func (d *dynamoLocker) read(ctx context.Context, name string) (*dynamoRow, error
 }
 
 func (d *dynamoLocker) write(ctx context.Context, timeout time.Duration, name string, row dynamoRow, cond func([]byte) bool) error {
-	ctx, stop := subjects.WithTimeout(ctx, d.env.Runtime, timeout)
+	ctx, stop := subject.WithTimeout(ctx, d.env.Runtime, timeout)
 	defer stop()
 	value, err := json.Marshal(row)
 	if err != nil {
@@ -127,7 +131,7 @@ func (d *dynamoLocker) write(ctx context.Context, timeout time.Duration, name st
 }
 
 // Acquire is AcquireLock; with o.Try it is called with FailIfLocked.
-func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	began, maxWait := d.env.Monotonic(), d.extraWait()+d.lease()
 	var seen *dynamoRow
 	var seenAt time.Duration
@@ -166,13 +170,13 @@ func (d *dynamoLocker) Acquire(ctx context.Context, name string, o subjects.Opti
 }
 
 // take writes a new row. The lease starts just before the request.
-func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) bool) (subjects.Lease, error) {
+func (d *dynamoLocker) take(ctx context.Context, name string, free func([]byte) bool) (subject.Lease, error) {
 	row := dynamoRow{Owner: d.owner, Lease: d.lease(), Version: d.env.Runtime.Uint64()}
 	from := d.env.Monotonic()
 	if err := d.write(ctx, d.env.Settings.RequestTimeout, name, row, free); err != nil {
 		return nil, err
 	}
-	l := &dynamoLease{modelLease: newModelLease(d.env.Runtime), d: d, name: name, row: row, busy: subjects.NewMutex(d.env.Runtime)}
+	l := &dynamoLease{modelLease: newModelLease(d.env.Runtime), d: d, name: name, row: row, busy: subject.NewMutex(d.env.Runtime)}
 	l.start.Store(int64(from))
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -189,7 +193,7 @@ func (d *dynamoLocker) forget(l *dynamoLease) {
 
 // heartbeats renews all locks of the client. It runs until the process exits.
 func (d *dynamoLocker) heartbeats() {
-	ticker := subjects.NewTicker(d.env.Runtime, d.heartbeatPeriod())
+	ticker := subject.NewTicker(d.env.Runtime, d.heartbeatPeriod())
 	for ticker.Wait(context.Background()) == nil {
 		d.mu.Lock()
 		held := slices.Clone(d.held)
@@ -208,9 +212,9 @@ type dynamoLease struct {
 	modelLease
 	d     *dynamoLocker
 	name  string
-	start atomic.Int64    // when the lease began, on Env.Monotonic
-	busy  *subjects.Mutex // held during a heartbeat and a release
-	row   dynamoRow       // guarded by busy
+	start atomic.Int64   // when the lease began, on Env.Monotonic
+	busy  *subject.Mutex // held during a heartbeat and a release
+	row   dynamoRow      // guarded by busy
 }
 
 func (l *dynamoLease) remaining() time.Duration {

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // LockGate2020 returns a model of lockgate as first published.
@@ -29,17 +30,20 @@ func LockGate() subjects.Subject {
 
 func lockGate(name, summary, revision string, times gateVersion) subjects.Subject {
 	return subjects.Subject{
-		Name: name, Summary: summary,
-		Source: "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
-		Breaks: "mutual-exclusion", SharedMode: true, LossSignal: true, Promises: lockGatePromises,
-		Contract: history.Contract{Lease: history.Renewed},
-		New:      func(env subjects.Env) (subjects.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
+		Spec: subject.Spec{
+			Name: name, Summary: summary,
+			Source:     "a model of the protocol of lockgate at " + revision + ", from its description; not the library itself",
+			SharedMode: true, LossSignal: true, Promises: lockGatePromises,
+			Contract: history.Contract{Lease: history.Renewed},
+			New:      func(env subject.Env) (subject.Locker, error) { return &gateLocker{env: env, gateVersion: times}, nil },
+		},
+		Breaks: "mutual-exclusion",
 	}
 }
 
 // lockGatePromises returns only what the library documents: shared and exclusive locks that end
 // with Release. It does not mention leases.
-func lockGatePromises(subjects.Settings) history.Promises {
+func lockGatePromises(subject.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
@@ -67,7 +71,7 @@ const (
 //	               Get: no record, other id                                           "lost"
 //	Release        Get: my id                  one holder less; if none is left, no record
 type gateLocker struct {
-	env subjects.Env
+	env subject.Env
 	gateVersion
 }
 
@@ -108,7 +112,7 @@ func (g *gateLocker) expiry() time.Duration { return g.now() + g.seconds(gateLea
 func (g *gateLocker) expired(expireAt time.Duration) bool { return g.env.Wall() > expireAt }
 
 func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at lock.Revision, err error) {
-	ctx, stop := subjects.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	stored, err := g.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -121,7 +125,7 @@ func (g *gateLocker) get(ctx context.Context, name string) (r gateRecord, at loc
 }
 
 func (g *gateLocker) put(ctx context.Context, name string, r gateRecord, at lock.Revision) error {
-	ctx, stop := subjects.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, g.env.Runtime, g.env.Settings.RequestTimeout)
 	defer stop()
 	value, err := json.Marshal(r)
 	if err == nil {
@@ -153,7 +157,7 @@ func (g *gateLocker) change(ctx context.Context, name, id string, f func(*gateRe
 }
 
 // Acquire models the library's Acquire. The caller sets AcquirerId if the version has a queue.
-func (g *gateLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (g *gateLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	me := randomID(g.env.Runtime)
 	for {
 		id, err := g.try(ctx, name, me, o.Shared)
@@ -244,7 +248,7 @@ func (g *gateLocker) enqueue(r *gateRecord, me string) {
 	r.Queue = append(r.Queue, gateWaiter{ID: me, EnqueuedAt: g.now(), ExpireAt: g.expiry()})
 }
 
-func (g *gateLocker) lease(name, id string) subjects.Lease {
+func (g *gateLocker) lease(name, id string) subject.Lease {
 	l := &gateLease{modelLease: newModelLease(g.env.Runtime), g: g, name: name, id: id}
 	l.startRenewal(l.renewLoop)
 	return l
@@ -259,7 +263,7 @@ type gateLease struct {
 
 func (l *gateLease) renewLoop() {
 	every := l.g.seconds(gateRenewSeconds)
-	ticker := subjects.NewTicker(l.g.env.Runtime, every)
+	ticker := subject.NewTicker(l.g.env.Runtime, every)
 	renewed := l.g.env.Monotonic() - every // when the last renewal finished
 	for ticker.Wait(l.work) == nil {
 		if l.g.queue && l.g.env.Monotonic()-renewed < every {

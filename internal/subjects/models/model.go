@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // modelLease is the common part of the models' leases: no fencing token, no local deadline, a loss
@@ -22,12 +22,12 @@ type modelLease struct {
 	stop context.CancelFunc
 	join func() // waits for the renewal task, if any
 
-	releasing *subjects.Mutex // held during the requests of a release
+	releasing *subject.Mutex // held during the requests of a release
 	released  bool
 }
 
 func newModelLease(rt lock.Runtime) modelLease {
-	l := modelLease{rt: rt, join: func() {}, releasing: subjects.NewMutex(rt)}
+	l := modelLease{rt: rt, join: func() {}, releasing: subject.NewMutex(rt)}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.work, l.stop = context.WithCancel(context.Background())
 	return l

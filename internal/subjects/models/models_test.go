@@ -12,17 +12,18 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
 type nopObserver struct{}
 
-func (nopObserver) RenewInvoked(subjects.Lease)               {}
-func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subject.Lease)               {}
+func (nopObserver) RenewReturned(subject.Lease, error, bool) {}
 
 // recordingStore records the requests to a store.
 type recordingStore struct {
-	subjects.RawStore
+	subject.RawStore
 	requests []string
 }
 
@@ -67,11 +68,11 @@ func (s *recordingStore) take() string {
 	return requests
 }
 
-func open(t *testing.T, subject subjects.Subject, n *sim.Node) (subjects.Locker, *recordingStore) {
+func open(t *testing.T, tested subjects.Subject, n *sim.Node) (subject.Locker, *recordingStore) {
 	s := &recordingStore{RawStore: n.Store()}
-	l, err := subject.New(subjects.Env{
+	l, err := tested.New(subject.Env{
 		Client: n.Index(), Owner: n.String(), Store: s, Runtime: n.Runtime(), Monotonic: n.Monotonic, Wall: n.Wall, Observe: nopObserver{},
-		Settings: subjects.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second},
+		Settings: subject.Settings{TTL: 10 * time.Second, RenewEvery: 3 * time.Second, PollEvery: time.Second, RequestTimeout: time.Second},
 	})
 	if err != nil {
 		t.Error(err)
@@ -79,7 +80,7 @@ func open(t *testing.T, subject subjects.Subject, n *sim.Node) (subjects.Locker,
 	return l, s
 }
 
-func acquire(t *testing.T, l subjects.Locker, o subjects.Options) subjects.Lease {
+func acquire(t *testing.T, l subject.Locker, o subject.Options) subject.Lease {
 	lease, err := l.Acquire(t.Context(), "job", o)
 	if err != nil {
 		t.Error(err)
@@ -91,9 +92,9 @@ func acquire(t *testing.T, l subjects.Locker, o subjects.Options) subjects.Lease
 // seconds after it, a refused acquire, and the takeover from a crashed client.
 type sequence struct{ Acquire, Hold, Release, After, Refused, Takeover string }
 
-func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
+func sequenceOf(t *testing.T, tested subjects.Subject) (s sequence) {
 	cfg := sim.Config{Chooser: sim.NewRandom(1), Clients: 2}
-	if subject.BucketTTL {
+	if tested.BucketTTL {
 		cfg.Store.BucketTTL = 10 * time.Second
 	}
 	w, err := sim.New(cfg)
@@ -103,8 +104,8 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 	defer w.Close()
 	first, second := w.Node(0), w.Node(1)
 	first.Go(func() {
-		l, requests := open(t, subject, first)
-		lease := acquire(t, l, subjects.Options{})
+		l, requests := open(t, tested, first)
+		lease := acquire(t, l, subject.Options{})
 		s.Acquire = requests.take()
 		_ = first.Runtime().Sleep(t.Context(), 4*time.Second)
 		s.Hold = requests.take()
@@ -114,19 +115,19 @@ func sequenceOf(t *testing.T, subject subjects.Subject) (s sequence) {
 		s.Release = requests.take()
 		_ = first.Runtime().Sleep(t.Context(), 4*time.Second)
 		s.After = requests.take()
-		acquire(t, l, subjects.Options{})
+		acquire(t, l, subject.Options{})
 		first.Crash(time.Hour)
 		_ = first.Runtime().Sleep(t.Context(), time.Hour)
 	})
 	second.Go(func() {
 		_ = second.Runtime().Sleep(t.Context(), 10*time.Second)
-		l, requests := open(t, subject, second)
+		l, requests := open(t, tested, second)
 		var held *lock.HeldError
-		if _, err := l.Acquire(t.Context(), "job", subjects.Options{Try: true}); !errors.As(err, &held) {
+		if _, err := l.Acquire(t.Context(), "job", subject.Options{Try: true}); !errors.As(err, &held) {
 			t.Errorf("a lock that is held: %v", err)
 		}
 		s.Refused = requests.take()
-		acquire(t, l, subjects.Options{})
+		acquire(t, l, subject.Options{})
 		s.Takeover = requests.take()
 	})
 	if err := w.Run(time.Minute); err != nil {
@@ -159,7 +160,7 @@ func TestRequestSequences(t *testing.T) {
 }
 
 func TestConcurrentRelease(t *testing.T) {
-	for _, subject := range []subjects.Subject{
+	for _, tested := range []subjects.Subject{
 		models.NATSLock(), models.DocLock(), models.DynamoLock(), models.LockGate2020(), models.LockGate(),
 	} {
 		w, err := sim.New(sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
@@ -170,8 +171,8 @@ func TestConcurrentRelease(t *testing.T) {
 		n := w.Node(0)
 		done := 0
 		n.Go(func() {
-			l, _ := open(t, subject, n)
-			lease := acquire(t, l, subjects.Options{})
+			l, _ := open(t, tested, n)
+			lease := acquire(t, l, subject.Options{})
 			for range 2 {
 				n.Go(func() {
 					if err := lease.Release(t.Context()); err != nil {
@@ -185,7 +186,7 @@ func TestConcurrentRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		if done != 2 {
-			t.Errorf("%s: %d of 2 releases have returned", subject.Name, done)
+			t.Errorf("%s: %d of 2 releases have returned", tested.Name, done)
 		}
 	}
 }

@@ -8,29 +8,32 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // NATSLock returns a model of natslock.
 func NATSLock() subjects.Subject {
 	return subjects.Subject{
-		Name:       "natslock",
-		Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
-		Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
-		Breaks:     "mutual-exclusion",
-		BucketTTL:  true,
-		LossSignal: true,
-		// A leader is a client: AcquireLead succeeds for every thread that has its id.
-		Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
-		Raw:      true,
-		Promises: natslockPromises,
-		New:      func(env subjects.Env) (subjects.Locker, error) { return newNATSLock(env), nil },
+		Spec: subject.Spec{
+			Name:       "natslock",
+			Summary:    "natslock v0.1.1: Get, then Put, in a NATS key-value bucket",
+			Source:     "a model of the protocol of natslock v0.1.1, from its description; not the library itself",
+			BucketTTL:  true,
+			LossSignal: true,
+			// A leader is a client: AcquireLead succeeds for every thread that has its id.
+			Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
+			Raw:      true,
+			Promises: natslockPromises,
+			New:      func(env subject.Env) (subject.Locker, error) { return newNATSLock(env), nil },
+		},
+		Breaks: "mutual-exclusion",
 	}
 }
 
 // natslockPromises returns only what the library documents: there is one leader at a time, and none
 // after a Purge. Leadership may end at any time because of another client's Put, and may come back
 // because the leader keeps calling AcquireLead.
-func natslockPromises(subjects.Settings) history.Promises {
+func natslockPromises(subject.Settings) history.Promises {
 	return history.Promises{Release: history.ReleaseProvesGone}
 }
 
@@ -45,18 +48,18 @@ func natslockPromises(subjects.Settings) history.Promises {
 // Anything may happen between Get and Put. If two clients find no leader, both Put, and both lead
 // until the overwritten one calls AcquireLead again.
 type natsLocker struct {
-	env subjects.Env
+	env subject.Env
 	id  string
 }
 
-func newNATSLock(env subjects.Env) *natsLocker {
+func newNATSLock(env subject.Env) *natsLocker {
 	return &natsLocker{env: env, id: randomID(env.Runtime)}
 }
 
 // acquireLead is AcquireLead. It has no timeout of its own, so each call gets one here, as
 // the client library does with its request timeout.
 func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) {
-	ctx, stop := subjects.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -80,7 +83,7 @@ func (n *natsLocker) acquireLead(ctx context.Context, key string) (bool, error) 
 }
 
 func (n *natsLocker) releaseLead(ctx context.Context, key string) error {
-	ctx, stop := subjects.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, n.env.Runtime, n.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := n.env.Store.Get(ctx, key)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -102,7 +105,7 @@ func isID(s string) bool {
 }
 
 // Acquire is the user's loop around AcquireLead.
-func (n *natsLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (n *natsLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	for {
 		lead, err := n.acquireLead(ctx, name)
 		switch {
@@ -122,7 +125,7 @@ func (n *natsLocker) Acquire(ctx context.Context, name string, o subjects.Option
 }
 
 // lead returns a lease and starts the loop that keeps calling AcquireLead.
-func (n *natsLocker) lead(name string, o subjects.Options) *natsLease {
+func (n *natsLocker) lead(name string, o subject.Options) *natsLease {
 	l := &natsLease{modelLease: newModelLease(n.env.Runtime), n: n, name: name}
 	if !o.NoRenewal {
 		l.startRenewal(l.renewLoop)

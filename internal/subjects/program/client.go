@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Client is the harness's side of the subject protocol for one program.
 type Client struct {
-	env       subjects.Env
+	env       subject.Env
 	transport Transport
 	can       []protocol.Capability
 
@@ -73,7 +73,7 @@ var validResponses = map[protocol.RequestType][]protocol.ResponseType{
 	protocol.Clock:     {protocol.OK},
 }
 
-func newClient(env subjects.Env, transport Transport) *Client {
+func newClient(env subject.Env, transport Transport) *Client {
 	return &Client{env: env, transport: transport, calls: map[int64]*call{}, leases: map[int64]*lease{}}
 }
 

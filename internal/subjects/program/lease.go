@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // lease is a lease held by the program, in its last reported state.
@@ -36,13 +37,13 @@ type lease struct {
 }
 
 var (
-	_ subjects.Remote        = (*lease)(nil)
-	_ subjects.Timed         = (*lease)(nil)
-	_ subjects.Reentrant     = (*lease)(nil)
-	_ subjects.ReadReentrant = (*lease)(nil)
-	_ subjects.Renewer       = renewable{}
-	_ subjects.Downgrader    = downgradable{}
-	_ subjects.Downgrader    = renewableDowngradable{}
+	_ subjects.Remote       = (*lease)(nil)
+	_ subjects.Timed        = (*lease)(nil)
+	_ subject.Reentrant     = (*lease)(nil)
+	_ subject.ReadReentrant = (*lease)(nil)
+	_ subject.Renewer       = renewable{}
+	_ subject.Downgrader    = downgradable{}
+	_ subject.Downgrader    = renewableDowngradable{}
 )
 
 // The workload uses the optional interfaces that a lease implements, so each combination is a type.
@@ -112,7 +113,7 @@ func (l *lease) lastUpdate() instant {
 }
 
 // self returns the lease as Acquire returns it.
-func (l *lease) self() subjects.Lease {
+func (l *lease) self() subject.Lease {
 	renews, downgrades := l.client.supports(protocol.CanRenew), l.client.supports(protocol.CanDowngrade) && !l.shared
 	switch {
 	case renews && downgrades:
@@ -125,16 +126,16 @@ func (l *lease) self() subjects.Lease {
 	return l
 }
 
-// Token implements subjects.Lease.
+// Token implements subject.Lease.
 func (l *lease) Token() uint64 { return l.token }
 
-// ValidUntil implements subjects.Lease.
+// ValidUntil implements subject.Lease.
 func (l *lease) ValidUntil() (at time.Duration, bounded bool) {
 	r := l.Report()
 	return r.Until, r.Bounded
 }
 
-// Lost implements subjects.Lease.
+// Lost implements subject.Lease.
 func (l *lease) Lost() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,7 +202,7 @@ func (l *lease) Check(ctx context.Context) error {
 	return err
 }
 
-// Release implements subjects.Lease.
+// Release implements subject.Lease.
 func (l *lease) Release(ctx context.Context) error {
 	k, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Release, Lease: l.id}, false)
 	if err != nil {
@@ -216,7 +217,7 @@ func (l *lease) Release(ctx context.Context) error {
 	return responseError(*k.response)
 }
 
-// Renew implements subjects.Renewer.
+// Renew implements subject.Renewer.
 func (l renewable) Renew(ctx context.Context) error {
 	k, err := l.client.roundTrip(ctx, protocol.Request{Type: protocol.Renew, Lease: l.id}, false)
 	if err != nil {
@@ -225,17 +226,17 @@ func (l renewable) Renew(ctx context.Context) error {
 	return responseError(*k.response)
 }
 
-// Reenter implements subjects.Reentrant.
-func (l *lease) Reenter(ctx context.Context) (subjects.Lease, error) {
+// Reenter implements subject.Reentrant.
+func (l *lease) Reenter(ctx context.Context) (subject.Lease, error) {
 	return l.reenter(ctx, protocol.CanReenter)
 }
 
-// ReenterShared implements subjects.ReadReentrant.
-func (l *lease) ReenterShared(ctx context.Context) (subjects.Lease, error) {
+// ReenterShared implements subject.ReadReentrant.
+func (l *lease) ReenterShared(ctx context.Context) (subject.Lease, error) {
 	return l.reenter(ctx, protocol.CanReadInWrite)
 }
 
-func (l *lease) reenter(ctx context.Context, how protocol.Capability) (subjects.Lease, error) {
+func (l *lease) reenter(ctx context.Context, how protocol.Capability) (subject.Lease, error) {
 	if !l.client.supports(how) {
 		return nil, fmt.Errorf("the program does not declare %q: %w", how, errors.ErrUnsupported)
 	}
@@ -243,28 +244,28 @@ func (l *lease) reenter(ctx context.Context, how protocol.Capability) (subjects.
 	return l.client.obtain(ctx, l.name, r)
 }
 
-// Downgrade implements subjects.Downgrader.
-func (l downgradable) Downgrade(ctx context.Context) (subjects.Lease, error) { return l.downgrade(ctx) }
+// Downgrade implements subject.Downgrader.
+func (l downgradable) Downgrade(ctx context.Context) (subject.Lease, error) { return l.downgrade(ctx) }
 
-// Downgrade implements subjects.Downgrader.
-func (l renewableDowngradable) Downgrade(ctx context.Context) (subjects.Lease, error) {
+// Downgrade implements subject.Downgrader.
+func (l renewableDowngradable) Downgrade(ctx context.Context) (subject.Lease, error) {
 	return l.downgrade(ctx)
 }
 
-func (l *lease) downgrade(ctx context.Context) (subjects.Lease, error) {
+func (l *lease) downgrade(ctx context.Context) (subject.Lease, error) {
 	defer l.end()
 	return l.client.obtain(ctx, l.name, protocol.Request{Type: protocol.Downgrade, Lease: l.id})
 }
 
-// Acquire implements subjects.Locker.
-func (c *Client) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+// Acquire implements subject.Locker.
+func (c *Client) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	return c.obtain(ctx, name, protocol.Request{
 		Type: protocol.Acquire, Lock: name, Try: o.Try, Shared: o.Shared, NoRenewal: o.NoRenewal, WaitLimit: int64(o.WaitLimit),
 	})
 }
 
 // obtain sends a request that grants a lease on the lock called name.
-func (c *Client) obtain(ctx context.Context, name string, r protocol.Request) (subjects.Lease, error) {
+func (c *Client) obtain(ctx context.Context, name string, r protocol.Request) (subject.Lease, error) {
 	k, err := c.roundTrip(ctx, r, false)
 	switch {
 	case err != nil:

@@ -1,7 +1,7 @@
 // Package program adapts a program that speaks the subject protocol (docs/reference/subject-protocol.md) to
-// subjects.Locker.
+// subject.Locker.
 //
-// Like every subject, it uses only subjects.Env, so its tests can run in the simulator.
+// Like every subject, it uses only subject.Env, so its tests can run in the simulator.
 package program
 
 import (
@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Transport connects the harness to a program's standard input and output. It may also have the methods
@@ -63,17 +64,17 @@ var capabilities = []protocol.Capability{
 // promises, which depend on the settings, and how it is started.
 func (d Description) Subject(name string) subjects.Subject {
 	can := func(c protocol.Capability) bool { return slices.Contains(d.Can, c) }
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: name, Summary: d.Name, Source: name,
 		SharedMode: can(protocol.CanShare), BucketTTL: can(protocol.NeedsExpiry), Reentrant: can(protocol.CanReenter),
 		Downgrades: can(protocol.CanDowngrade), LossSignal: can(protocol.CanSignalLoss) || d.Promises.LossNotice,
 		ReadInWrite: can(protocol.CanReadInWrite), Contract: d.Contract,
-	}
+	}}
 }
 
 // Describe asks a program for its description and closes the transport.
-func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subjects.Settings) (Description, error) {
-	c := newClient(subjects.Env{Runtime: rt, Monotonic: rt.Now, Settings: s}, transport)
+func Describe(ctx context.Context, rt lock.Runtime, transport Transport, s subject.Settings) (Description, error) {
+	c := newClient(subject.Env{Runtime: rt, Monotonic: rt.Now, Settings: s}, transport)
 	join := rt.Go(c.readLoop)
 	defer join()
 	defer transport.Close()
@@ -136,19 +137,19 @@ func checkHandshake(a protocol.Response) error {
 }
 
 // server returns how the client reaches the server, or nil if there is none.
-func server(s subjects.Server) *protocol.Server {
+func server(s subject.Server) *protocol.Server {
 	if s.Address == "" && s.Directory == "" {
 		return nil
 	}
 	return &protocol.Server{
 		Address: s.Address, Addresses: s.Addresses, Directory: s.Directory, Namespace: s.Namespace,
-		User: s.User, Password: s.Password, Token: s.Token, TLS: s.PEM,
+		User: s.User, Password: s.Password, Token: s.Token, TLS: (*protocol.TLS)(s.PEM),
 	}
 }
 
 // Start initializes the program behind transport as the lock of the client in env. It does not wait
 // for the program; failures are reported through env.Fail.
-func Start(env subjects.Env, transport Transport, can []protocol.Capability) *Client {
+func Start(env subject.Env, transport Transport, can []protocol.Capability) *Client {
 	c := newClient(env, transport)
 	c.can = can
 	k, err := c.call(protocol.Request{
@@ -171,9 +172,9 @@ func Start(env subjects.Env, transport Transport, can []protocol.Capability) *Cl
 	return c
 }
 
-// Locker returns the client as a subjects.Locker, with the optional interfaces that the program
+// Locker returns the client as a subject.Locker, with the optional interfaces that the program
 // supports.
-func (c *Client) Locker() subjects.Locker {
+func (c *Client) Locker() subject.Locker {
 	if c.supports(protocol.CanClose) {
 		return closer{c}
 	}
@@ -191,7 +192,7 @@ func (c *Client) SetClock(s protocol.ClockSkew) {
 // closer is a Client that can be closed.
 type closer struct{ *Client }
 
-// Close implements subjects.Closer, and ends the program.
+// Close implements subject.Closer, and ends the program.
 func (c closer) Close(ctx context.Context) error {
 	defer c.transport.Close()
 	k, err := c.roundTrip(ctx, protocol.Request{Type: protocol.Close}, false)

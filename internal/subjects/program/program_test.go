@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // script is a program that answers each request with lines, in which ID and NOW are replaced by
@@ -76,8 +77,8 @@ func playWith(t *testing.T, can []protocol.Capability, answer func(protocol.Requ
 		clock := live.NewClock(now, live.ClockConfig{Now: time.Hour})
 		rt := live.NewRuntime(clock)
 		s := &script{now: clock.Monotonic, answer: answer, lines: make(chan string, 1<<15), stopped: make(chan struct{})}
-		env := subjects.Env{
-			Owner: "c0", Runtime: rt, Monotonic: clock.Monotonic, Settings: subjects.Settings{TTL: 10 * time.Second},
+		env := subject.Env{
+			Owner: "c0", Runtime: rt, Monotonic: clock.Monotonic, Settings: subject.Settings{TTL: 10 * time.Second},
 			Fail: func(err error) { failed = err }, Observe: nopObserver{},
 		}
 		c := program.Start(env, s, can)
@@ -94,8 +95,8 @@ func playWith(t *testing.T, can []protocol.Capability, answer func(protocol.Requ
 
 type nopObserver struct{}
 
-func (nopObserver) RenewInvoked(subjects.Lease)               {}
-func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subject.Lease)               {}
+func (nopObserver) RenewReturned(subject.Lease, error, bool) {}
 
 // respondWith accepts Init and responds to any other request with text.
 func respondWith(text ...string) func(protocol.Request) []string {
@@ -122,7 +123,7 @@ func TestGrantUsesProgramTimestamp(t *testing.T) {
 					time.Sleep(time.Second) // the request was sent one second before
 					s.say(test.answer, 2)
 				}()
-				l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+				l, err := c.Acquire(t.Context(), "a", subject.Options{})
 				if err != nil {
 					t.Error(err)
 					return
@@ -165,7 +166,7 @@ func TestCallTimes(t *testing.T) {
 					time.AfterFunc(time.Second, func() { s.say(line, id) })
 				}
 				answer(2)
-				l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+				l, err := c.Acquire(t.Context(), "a", subject.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -206,7 +207,7 @@ func TestZeroValidityDoesNotExtendLease(t *testing.T) {
 				}
 				return respondWith(`{"type":"ok","id":ID,"at_ns":NOW` + test.grant + `}`)(r)
 			}, func(t *testing.T, c *program.Client, s *script) {
-				l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+				l, err := c.Acquire(t.Context(), "a", subject.Options{})
 				if err != nil {
 					t.Error(err)
 					return
@@ -237,7 +238,7 @@ func TestResponseErrors(t *testing.T) {
 		`{"type":"error","id":ID,"message":"too late","definite":true,"wait_limit":true}`: lock.ErrWaitLimit,
 	} {
 		failed := play(t, respondWith(text), func(t *testing.T, c *program.Client, _ *script) {
-			if _, err := c.Acquire(t.Context(), "a", subjects.Options{Try: true}); !errors.Is(err, want) {
+			if _, err := c.Acquire(t.Context(), "a", subject.Options{Try: true}); !errors.Is(err, want) {
 				t.Errorf("%s: %v, want %v", text, err, want)
 			}
 		})
@@ -246,7 +247,7 @@ func TestResponseErrors(t *testing.T) {
 		}
 	}
 	_ = play(t, respondWith(`{"type":"error","id":ID,"message":"timeout"}`), func(t *testing.T, c *program.Client, _ *script) {
-		if _, err := c.Acquire(t.Context(), "a", subjects.Options{}); err == nil || lock.Definite(err) || err.Error() != "timeout" {
+		if _, err := c.Acquire(t.Context(), "a", subject.Options{}); err == nil || lock.Definite(err) || err.Error() != "timeout" {
 			t.Errorf("%v is definite, want an error that leaves the acquire in doubt", err)
 		}
 	})
@@ -264,7 +265,7 @@ func TestCancelWaitsForResponse(t *testing.T) {
 	}, func(t *testing.T, c *program.Client, _ *script) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		l, err := c.Acquire(ctx, "a", subjects.Options{})
+		l, err := c.Acquire(ctx, "a", subject.Options{})
 		if err != nil || l.Token() != 9 {
 			t.Errorf("%v, %v: want the grant that raced with the cancellation", l, err)
 		}
@@ -284,12 +285,12 @@ func TestCancelReleaseAndRenew(t *testing.T) {
 		}
 		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, s *script) {
-		l, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		l, _ := c.Acquire(t.Context(), "a", subject.Options{})
 		for i, step := range []struct {
 			call         func(context.Context) error
 			answer, want string
 		}{
-			{l.(subjects.Renewer).Renew, `{"type":"error","id":ID,"message":"gave up"}`, "gave up"},
+			{l.(subject.Renewer).Renew, `{"type":"error","id":ID,"message":"gave up"}`, "gave up"},
 			{l.Release, `{"type":"error","id":ID,"message":"gave up"}`, "gave up"},
 			{l.Release, "exit", "the program exited unexpectedly"},
 		} {
@@ -314,7 +315,7 @@ func TestLossAfterFailedRelease(t *testing.T) {
 		}
 		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, s *script) {
-		l, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		l, _ := c.Acquire(t.Context(), "a", subject.Options{})
 		_ = l.Release(t.Context())
 		s.say(`{"type":"lost","lease":2}`, 0)
 		synctest.Wait()
@@ -326,7 +327,7 @@ func TestLossAfterFailedRelease(t *testing.T) {
 
 func TestLossUsesProgramTimestamp(t *testing.T) {
 	failed := play(t, respondWith(`{"type":"ok","id":ID,"at_ns":NOW,"valid_ns":5000000000}`), func(t *testing.T, c *program.Client, s *script) {
-		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+		l, err := c.Acquire(t.Context(), "a", subject.Options{})
 		if err != nil {
 			t.Error(err)
 			return
@@ -368,7 +369,7 @@ func TestProtocolViolationFailsRun(t *testing.T) {
 		},
 	} {
 		failed := play(t, answer, func(t *testing.T, c *program.Client, _ *script) {
-			_, _ = c.Acquire(t.Context(), "a", subjects.Options{})
+			_, _ = c.Acquire(t.Context(), "a", subject.Options{})
 			synctest.Wait()
 		})
 		var programErr *program.Error
@@ -386,7 +387,7 @@ func TestCheckMustNotFail(t *testing.T) {
 		}
 		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, _ *script) {
-		l, err := c.Acquire(t.Context(), "a", subjects.Options{})
+		l, err := c.Acquire(t.Context(), "a", subject.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -403,13 +404,13 @@ func TestOptionalInterfaces(t *testing.T) {
 	for _, can := range [][]protocol.Capability{nil, {protocol.CanRenew}, {protocol.CanDowngrade}, {protocol.CanRenew, protocol.CanDowngrade}} {
 		_ = playWith(t, can, respondWith(`{"type":"ok","id":ID}`), func(t *testing.T, c *program.Client, _ *script) {
 			for _, shared := range []bool{false, true} {
-				l, _ := c.Acquire(t.Context(), "a", subjects.Options{Shared: shared})
-				_, renews := l.(subjects.Renewer)
-				_, downgrades := l.(subjects.Downgrader)
+				l, _ := c.Acquire(t.Context(), "a", subject.Options{Shared: shared})
+				_, renews := l.(subject.Renewer)
+				_, downgrades := l.(subject.Downgrader)
 				if renews != slices.Contains(can, protocol.CanRenew) || downgrades != (slices.Contains(can, protocol.CanDowngrade) && !shared) {
 					t.Errorf("%v, shared %t: renews %t, downgrades %t", can, shared, renews, downgrades)
 				}
-				if _, err := l.(subjects.Reentrant).Reenter(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+				if _, err := l.(subject.Reentrant).Reenter(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 					t.Errorf("%v: Reenter returned %v", can, err)
 				}
 			}
@@ -426,15 +427,15 @@ func TestReenterAndDowngrade(t *testing.T) {
 		}
 		return respondWith(`{"type":"ok","id":ID,"token":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, _ *script) {
-		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
+		outer, _ := c.Acquire(t.Context(), "a", subject.Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		inner, err := outer.(subjects.Reentrant).Reenter(ctx)
+		inner, err := outer.(subject.Reentrant).Reenter(ctx)
 		if err != nil || inner.Token() != 3 || inner.Release(t.Context()) != nil || outer.Lost().Err() != nil {
 			t.Errorf("Reenter: %v; the outer lease: %v", err, context.Cause(outer.Lost()))
 		}
-		reader, err := outer.(subjects.Downgrader).Downgrade(t.Context())
-		_, again := reader.(subjects.Downgrader)
+		reader, err := outer.(subject.Downgrader).Downgrade(t.Context())
+		_, again := reader.(subject.Downgrader)
 		if err != nil || again || reader.Lost().Err() != nil || !errors.Is(context.Cause(outer.Lost()), lock.ErrReleased) {
 			t.Errorf("Downgrade: %v, again %t; the writer: %v", err, again, context.Cause(outer.Lost()))
 		}
@@ -453,14 +454,14 @@ func TestReenterShared(t *testing.T) {
 		last = r
 		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, _ *script) {
-		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
-		writer, ok := outer.(subjects.ReadReentrant)
+		outer, _ := c.Acquire(t.Context(), "a", subject.Options{})
+		writer, ok := outer.(subject.ReadReentrant)
 		if !ok {
 			t.Error("the lease is no ReadReentrant")
 			return
 		}
 		inner, err := writer.ReenterShared(t.Context())
-		_, exclusive := inner.(subjects.Downgrader)
+		_, exclusive := inner.(subject.Downgrader)
 		if err != nil || exclusive || last != (protocol.Request{Type: protocol.Reenter, ID: 3, Lease: 2, Shared: true}) {
 			t.Errorf("sent %+v, and got %v, exclusive %t", last, err, exclusive)
 		}
@@ -474,8 +475,8 @@ func TestFailedReenterIsNoLossSignal(t *testing.T) {
 		}
 		return respondWith(`{"type":"ok","id":ID}`)(r)
 	}, func(t *testing.T, c *program.Client, _ *script) {
-		outer, _ := c.Acquire(t.Context(), "a", subjects.Options{})
-		if _, err := outer.(subjects.Reentrant).Reenter(t.Context()); !errors.Is(err, lock.ErrLost) || outer.Lost().Err() != nil {
+		outer, _ := c.Acquire(t.Context(), "a", subject.Options{})
+		if _, err := outer.(subject.Reentrant).Reenter(t.Context()); !errors.Is(err, lock.ErrLost) || outer.Lost().Err() != nil {
 			t.Errorf("Reenter returned %v; the outer lease: %v", err, context.Cause(outer.Lost()))
 		}
 	})
@@ -493,7 +494,7 @@ func TestDescribe(t *testing.T) {
 				}
 				return []string{`{"type":"ok","id":ID,"protocol":1,"name":"x 1.2","can":["close"],"promises":` + promises + `}`}
 			}
-			return program.Describe(t.Context(), rt, s, subjects.Settings{TTL: time.Second})
+			return program.Describe(t.Context(), rt, s, subject.Settings{TTL: time.Second})
 		}
 		d, err := describe(`{"shortest_lease":"900ms","tokens":true}`)
 		if text, _ := json.Marshal(d); err != nil || d.Name != "x 1.2" || d.Promises.ShortestLease != 900*time.Millisecond || !d.Promises.Tokens {

@@ -66,7 +66,7 @@ type Request struct {
 	// Clock:
 	Clock *ClockSkew `json:"clock,omitempty"`
 
-	// Acquire, as in subjects.Options. WaitLimit is in nanoseconds. Shared also applies to Reenter.
+	// Acquire, as in subject.Options. WaitLimit is in nanoseconds. Shared also applies to Reenter.
 	Lock      string `json:"lock,omitempty"`
 	Try       bool   `json:"try,omitempty"`
 	Shared    bool   `json:"shared,omitempty"`

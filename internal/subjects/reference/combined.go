@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Combined returns the reference lock with features that are drawn for each run, so that a campaign
@@ -41,7 +42,7 @@ func skewMutant() subjects.Subject {
 }
 
 func combine(name, summary string, f features) subjects.Subject {
-	s := variant(name, summary, f.promises, func(env subjects.Env) (subjects.Locker, error) { return newCombined(env, f) })
+	s := variant(name, summary, f.promises, func(env subject.Env) (subject.Locker, error) { return newCombined(env, f) })
 	s.SharedMode = !f.has(permits)
 	s.UsesOracle = true
 	return s
@@ -135,10 +136,10 @@ const (
 )
 
 // moment returns a time that is much shorter than any timeout of the lock.
-func moment(s subjects.Settings) time.Duration { return s.RequestTimeout / 8 }
+func moment(s subject.Settings) time.Duration { return s.RequestTimeout / 8 }
 
 // promises returns those of the reference lock, less what the features cost.
-func (f features) promises(s subjects.Settings) history.Promises {
+func (f features) promises(s subject.Settings) history.Promises {
 	p := referencePromises(s)
 	switch {
 	case f.has(permits):

@@ -7,17 +7,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // errRetry is the error of an acquire that got the lock and lost it before it could return.
 var errRetry = errors.New("the lease was lost before the call returned")
 
 // Acquire implements Locker.
-func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
-	deadline := c.Node.Local() + o.WaitLimit
+func (c *combined) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
+	deadline := c.oracle.Local() + o.WaitLimit
 	// A retry hides a grant from the history. It must not outlast a wait limit, and a reader's could
 	// succeed while the hidden grant still holds the lock.
 	if o.WaitLimit > 0 || o.Shared {
@@ -32,7 +32,7 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 			return c.expose(l)
 		case !o.Try && (errors.Is(err, errPanicked) || errors.Is(err, errRetry)):
 			if o.WaitLimit > 0 {
-				o.WaitLimit = max(1, deadline-c.Node.Local())
+				o.WaitLimit = max(1, deadline-c.oracle.Local())
 			}
 		case retry: // the error says nothing about the first try
 			return nil, errors.New(err.Error())
@@ -51,8 +51,8 @@ func (c *combined) Acquire(ctx context.Context, name string, o subjects.Options)
 }
 
 // acquire acquires the lock in one of the ways that the run has.
-func (c *combined) acquire(ctx context.Context, name string, o subjects.Options) (l *combinedLease, err error) {
-	if o == (subjects.Options{}) { // an election has no options
+func (c *combined) acquire(ctx context.Context, name string, o subject.Options) (l *combinedLease, err error) {
+	if o == (subject.Options{}) { // an election has no options
 		switch {
 		case c.sometimes(electionRun, 4):
 			return c.run(ctx, name)
@@ -72,7 +72,7 @@ func (c *combined) acquire(ctx context.Context, name string, o subjects.Options)
 	return l, err
 }
 
-func (c *combined) acquireWith(ctx context.Context, k *client, name string, o subjects.Options) (*combinedLease, error) {
+func (c *combined) acquireWith(ctx context.Context, k *client, name string, o subject.Options) (*combinedLease, error) {
 	opts := c.options(o)
 	if c.sometimes(scopedDo, 3) {
 		return c.do(ctx, k, name, o.Try, opts)
@@ -99,7 +99,7 @@ func (c *combined) retire(k *client) {
 }
 
 // options returns the options for one call.
-func (c *combined) options(o subjects.Options) []lock.Option {
+func (c *combined) options(o subject.Options) []lock.Option {
 	opts := options(o)
 	ttl := c.Settings.TTL
 	if c.has(deleteOnRelease) && !o.Shared {
@@ -120,14 +120,14 @@ func (c *combined) checkHeld(l *lock.Lease, when string) {
 		return
 	}
 	if stored := c.stored(l); l.Valid() {
-		c.Oracle.Check(stored, "had a valid lease of %s when %s, but the record does not name it", l.Name(), when)
+		c.oracle.Check(stored, "had a valid lease of %s when %s, but the record does not name it", l.Name(), when)
 	}
 }
 
 // checkKept checks that the record still has l, which nothing may remove before it expires.
 func (c *combined) checkKept(l *lock.Lease, when string) {
-	if c.Node.Local() < l.ValidUntil() {
-		c.Oracle.Check(c.stored(l), "freed %s %s", l.Name(), when)
+	if c.oracle.Local() < l.ValidUntil() {
+		c.oracle.Check(c.stored(l), "freed %s %s", l.Name(), when)
 	}
 }
 
@@ -157,7 +157,7 @@ func (b *callback) hold(l *lock.Lease) {
 	}
 	if s := b.c.Settings; b.c.closed() && !l.Valid() { // nor would it show the one during Close
 		drift := s.TTL / 1_000_000 * time.Duration(s.MaxClockDriftPPM)
-		_ = b.c.Runtime.Sleep(context.Background(), l.ValidUntil()+4*drift-b.c.Node.Local())
+		_ = b.c.Runtime.Sleep(context.Background(), l.ValidUntil()+4*drift-b.c.oracle.Local())
 	}
 }
 

@@ -12,14 +12,16 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // combined is one process of the combined subject. It runs only in the simulator, where one task
 // runs at a time, so it needs no mutex.
 type combined struct {
-	subjects.Env
+	subject.Env
 	features
-	role subjects.Role
+	oracle subjects.Oracle
+	role   subjects.Role
 
 	main       *client
 	elections  map[string]*client             // by lock name
@@ -37,11 +39,12 @@ type combined struct {
 	idle    func() // called when busy drops to 0
 }
 
-func newCombined(env subjects.Env, f features) (subjects.Locker, error) {
-	if env.Oracle == nil {
+func newCombined(env subject.Env, f features) (subject.Locker, error) {
+	oracle := subjects.OracleOf(env)
+	if oracle == nil {
 		return nil, errors.New("this subject runs only on the simulated store")
 	}
-	c := &combined{Env: env, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
+	c := &combined{Env: env, oracle: oracle, features: f, elections: map[string]*client{}, leases: map[*lock.Lease]*combinedLease{}, idle: func() {}}
 	c.unreported = map[*lock.Lease]int{}
 	c.mayReturn = map[string]bool{}
 	c.closing, c.close = context.WithCancel(context.Background())
@@ -130,7 +133,7 @@ func (c *combined) withCancellation(ctx context.Context) (_ context.Context, sto
 	case !c.sometimes(canceledContext, 2):
 		return ctx, func() {}
 	case c.oneIn(2):
-		return subjects.WithTimeout(ctx, c.Runtime, c.upTo(c.Settings.RequestTimeout))
+		return subject.WithTimeout(ctx, c.Runtime, c.upTo(c.Settings.RequestTimeout))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()
@@ -169,7 +172,7 @@ func (c *combined) newClient() (*client, error) {
 		k.cfg.MaxClockSkew = skew
 		k.cfg.WallClock = func() time.Time {
 			wall := c.Wall()
-			exact := c.Oracle.Wall()
+			exact := c.oracle.Wall()
 			if !c.has(skewExceeded) {
 				wall = min(max(wall, exact-skew), exact+skew)
 			}
@@ -282,7 +285,7 @@ type clientStore struct {
 
 func (s clientStore) note(err error) error {
 	if errors.Is(err, lock.ErrRefused) {
-		s.k.refusedUntil = s.c.Node.Local() + s.c.Settings.TTL
+		s.k.refusedUntil = s.c.oracle.Local() + s.c.Settings.TTL
 	}
 	return err
 }
@@ -293,7 +296,7 @@ func (s clientStore) Get(ctx context.Context, key string) (lock.Record, error) {
 }
 
 func (s clientStore) Delete(ctx context.Context, key string, old lock.Revision) error {
-	if id, ours := holderOf(s.c.Oracle.Record(key), s.k.cfg.Owner); ours {
+	if id, ours := holderOf(s.c.oracle.Record(key), s.k.cfg.Owner); ours {
 		s.c.mayReturn[id] = true
 	}
 	return s.note(s.forwarder.Delete(ctx, key, old))
@@ -306,7 +309,7 @@ func (s clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Re
 	k := s.k
 	id, ours := holderOf(value, k.cfg.Owner)
 	if _, known := k.sent[id]; ours && !known {
-		k.sent[id] = s.c.Node.Local()
+		k.sent[id] = s.c.oracle.Local()
 	}
 	if ours && !slices.Contains(k.keys, key) {
 		k.keys = append(k.keys, key)
@@ -333,7 +336,7 @@ func holderOf(record []byte, owner string) (id string, ok bool) {
 // stored reports whether the store has the entry of l.
 func (c *combined) stored(l *lock.Lease) bool {
 	e := entryOf(l)
-	id, _ := holderOf(c.Oracle.Record(e.key), "")
+	id, _ := holderOf(c.oracle.Record(e.key), "")
 	return id == e.id
 }
 
@@ -403,13 +406,13 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 	if k.election != nil {
 		closeIt = k.election.Close
 	}
-	began := c.Node.Local()
+	began := c.oracle.Local()
 	canceled := ctx.Err() != nil
-	refusedBefore := c.Node.Local() < k.refusedUntil
+	refusedBefore := c.oracle.Local() < k.refusedUntil
 	err := closeIt(ctx)
-	if canceled && began >= k.refusedUntil && c.Node.Local()-began < moment(c.Settings) {
-		untried := func(l *lock.Lease) bool { return c.leftBehind(l) && c.Node.Local() < l.ValidUntil() }
-		c.Oracle.Check(!slices.ContainsFunc(valid, untried),
+	if canceled && began >= k.refusedUntil && c.oracle.Local()-began < moment(c.Settings) {
+		untried := func(l *lock.Lease) bool { return c.leftBehind(l) && c.oracle.Local() < l.ValidUntil() }
+		c.oracle.Check(!slices.ContainsFunc(valid, untried),
 			"called Close with a canceled context, which did not try to free a lock: %v", err)
 	}
 	if err == nil && !refusedBefore {
@@ -421,11 +424,11 @@ func (c *combined) closeClient(ctx context.Context, k *client) error {
 // checkClosed checks that no record names k, unless the entry was left to expire or has expired.
 func (c *combined) checkClosed(k *client) {
 	for _, key := range k.keys {
-		id, ours := holderOf(c.Oracle.Record(key), k.cfg.Owner)
-		live := c.Node.Local() < k.sent[id]+c.Settings.TTL
+		id, ours := holderOf(c.oracle.Record(key), k.cfg.Owner)
+		live := c.oracle.Local() < k.sent[id]+c.Settings.TTL
 		if l, granted := k.granted[id]; granted && !isTicket(key) {
-			live = l != nil && c.Node.Local() < l.ValidUntil()
+			live = l != nil && c.oracle.Local() < l.ValidUntil()
 		}
-		c.Oracle.Check(!ours || !live || c.mayReturn[id], "got nil from Close, but the record of %s still names the client", key)
+		c.oracle.Check(!ours || !live || c.mayReturn[id], "got nil from Close, but the record of %s still names the client", key)
 	}
 }

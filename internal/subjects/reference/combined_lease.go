@@ -6,8 +6,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // combinedLease is a lease of the combined subject, however it was acquired.
@@ -18,21 +18,21 @@ type combinedLease struct {
 	// end, if set, replaces Release for a lease of Do or an election.
 	end func(context.Context) error
 
-	self     subjects.Lease // what the harness has
-	renewals int            // whose start was reported
-	ending   bool           // the harness has called Release; later renewals are not reported
+	self     subject.Lease // what the harness has
+	renewals int           // whose start was reported
+	ending   bool          // the harness has called Release; later renewals are not reported
 }
 
 // coreLease has the methods that every lease of the combined subject has.
 type coreLease interface {
-	subjects.Lease
-	subjects.Renewer
-	subjects.ValidityChecker
+	subject.Lease
+	subject.Renewer
+	subject.ValidityChecker
 }
 
 // expose returns l with only those optional methods that apply to it. It fails if Close has
 // released l by then.
-func (c *combined) expose(l *combinedLease) (subjects.Lease, error) {
+func (c *combined) expose(l *combinedLease) (subject.Lease, error) {
 	for c.unreported[l.l] > 0 && l.Valid() { // the history cannot show a renewal that began before its grant
 		_ = c.Runtime.Sleep(l.Lost(), moment(c.Settings))
 	}
@@ -67,7 +67,7 @@ func (l *combinedLease) Data() []byte {
 	value, _, _ := bytes.Cut(l.l.Data(), []byte{' '})
 	if l.c.has(largeData) {
 		attribute := l.l.Attributes()["value"]
-		l.c.Oracle.Check(attribute == string(value), "found the data %q with the attribute %q, which were set together", value, attribute)
+		l.c.oracle.Check(attribute == string(value), "found the data %q with the attribute %q, which were set together", value, attribute)
 	}
 	return value
 }
@@ -95,7 +95,7 @@ func (l *combinedLease) release(ctx context.Context) error {
 	c := l.c
 	ctx, stop := c.withCancellation(ctx)
 	defer stop()
-	began := c.Node.Local()
+	began := c.oracle.Local()
 	canceled := ctx.Err() != nil
 	var err error
 	if l.end != nil {
@@ -105,9 +105,9 @@ func (l *combinedLease) release(ctx context.Context) error {
 	}
 	switch stored := c.leftBehind(l.l); {
 	case err == nil:
-		c.Oracle.Check(!stored, "released %s without an error, but the record still names the lease", l.l.Name())
-	case canceled && l.end == nil && began >= l.client.refusedUntil && c.Node.Local()-began < moment(c.Settings):
-		c.Oracle.Check(!stored, "called Release with a canceled context, which did not try to free %s: %v", l.l.Name(), err)
+		c.oracle.Check(!stored, "released %s without an error, but the record still names the lease", l.l.Name())
+	case canceled && l.end == nil && began >= l.client.refusedUntil && c.oracle.Local()-began < moment(c.Settings):
+		c.oracle.Check(!stored, "called Release with a canceled context, which did not try to free %s: %v", l.l.Name(), err)
 	}
 	return err
 }
@@ -118,10 +118,10 @@ func (c *combined) checkEnded(ctx context.Context, l *lock.Lease) {
 		return
 	}
 	ended := func(call string, err error) {
-		c.Oracle.Check(errors.Is(err, lock.ErrReleased) ||
+		c.oracle.Check(errors.Is(err, lock.ErrReleased) ||
 			errors.Is(err, lock.ErrLost), "called %s after it had released %s, and got: %v", call, l.Name(), err)
 	}
-	c.Oracle.Check(!l.Valid() && l.Context().Err() != nil, "had a valid lease after it had released %s", l.Name())
+	c.oracle.Check(!l.Valid() && l.Context().Err() != nil, "had a valid lease after it had released %s", l.Name())
 	if c.oneIn(2) {
 		ended("Renew", l.Renew(ctx))
 	} else {
@@ -144,12 +144,12 @@ func (l *combinedLease) force(ctx context.Context) error {
 	if err != nil || len(info.Holders) == 0 {
 		return l.release(ctx)
 	}
-	c.mayReturn[id] = c.mayReturn[id] || l.l.Mode() == lock.Shared        // a writer will delete its key
-	limited, stop := subjects.WithTimeout(ctx, c.Runtime, c.Settings.TTL) // a slow client may lose every race
+	c.mayReturn[id] = c.mayReturn[id] || l.l.Mode() == lock.Shared       // a writer will delete its key
+	limited, stop := subject.WithTimeout(ctx, c.Runtime, c.Settings.TTL) // a slow client may lose every race
 	defer stop()
 	if err = operator.ForceRelease(limited, info); err == nil {
-		c.Oracle.Check(!c.leftBehind(l.l), "got nil from ForceRelease, but the record of %s still names the holder", info.Name)
-		c.Oracle.Check(l.l.Renew(ctx) != nil || c.mayReturn[id], "renewed a lease of %s after ForceRelease had removed it", info.Name)
+		c.oracle.Check(!c.leftBehind(l.l), "got nil from ForceRelease, but the record of %s still names the holder", info.Name)
+		c.oracle.Check(l.l.Renew(ctx) != nil || c.mayReturn[id], "renewed a lease of %s after ForceRelease had removed it", info.Name)
 		_ = operator.ForceRelease(limited, info) // must not affect the next holder
 	}
 	if released := l.release(ctx); err != nil && released != nil {

@@ -11,24 +11,25 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Election returns package lock/election as a subject. A client holds the lock while its
 // OnStartedLeading callback runs.
 func Election() subjects.Subject {
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "reference/election", Summary: "package lock/election: leader callbacks on the reference lock",
 		Source: "lock/election", Promises: electionPromises, Preemptible: true, LossSignal: true,
 		Contract: history.Contract{Lease: history.Renewed},
-		New: func(env subjects.Env) (subjects.Locker, error) {
+		New: func(env subject.Env) (subject.Locker, error) {
 			return &electionLocker{env: env, elections: map[string]*election.Election{}, terms: map[termID]*electionLease{}}, nil
 		},
-	}
+	}}
 }
 
 // electionPromises returns the promises of the underlying lock that an election preserves. An
 // election has no TryAcquire, no manual renewal and no non-blocking leader query.
-func electionPromises(s subjects.Settings) history.Promises {
+func electionPromises(s subject.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	p.Release = history.ReleaseProvesGone
 	p.LossNotice = true
@@ -42,7 +43,7 @@ func electionPromises(s subjects.Settings) history.Promises {
 }
 
 type electionLocker struct {
-	env subjects.Env
+	env subject.Env
 
 	mu        sync.Mutex // never held across a call of the runtime or the store
 	elections map[string]*election.Election
@@ -106,7 +107,7 @@ type electionLease struct {
 }
 
 // Acquire implements Locker. With o.Try it gives up after one request timeout.
-func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l *electionLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	e, err := l.election(name)
 	if err != nil {
 		return nil, err
@@ -114,7 +115,7 @@ func (l *electionLocker) Acquire(ctx context.Context, name string, o subjects.Op
 	caller := ctx
 	if o.Try {
 		var stop func()
-		ctx, stop = subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+		ctx, stop = subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 		defer stop()
 	}
 	lease := &electionLease{l: l, name: name}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A mutation gives package lock a bug. The lock has no hook for that, so a mutation replaces what the
@@ -18,8 +19,8 @@ type mutation func(*parts)
 type parts struct {
 	store lock.Store
 	cfg   lock.Config
-	wrap  func(refLease) subjects.Lease
-	env   subjects.Env // as it is without the mutation
+	wrap  func(refLease) subject.Lease
+	env   subject.Env // as it is without the mutation
 }
 
 // A mutant describes the reference lock with one mutation.
@@ -79,8 +80,8 @@ var blindMutants = []mutant{
 var fairMutants = []mutant{
 	{"waiter-token-not-raised", "takes the lock in its turn with the old token", tokenOrder, waiterTokenNotRaised},
 	{"queue-ignored", "waits without a place in the queue", fairness, func(p *parts) { p.cfg.Fair = false }},
-	{"try-ignores-queue", "lets a try pass those that wait", fairness, ticketsIgnored(func(o subjects.Options) bool { return o.Try })},
-	{"reader-passes-writer", "lets readers in while a writer waits", fairness, ticketsIgnored(func(o subjects.Options) bool { return o.Shared })},
+	{"try-ignores-queue", "lets a try pass those that wait", fairness, ticketsIgnored(func(o subject.Options) bool { return o.Try })},
+	{"reader-passes-writer", "lets readers in while a writer waits", fairness, ticketsIgnored(func(o subject.Options) bool { return o.Shared })},
 	{"ticket-left-behind", "keeps its place in the queue when it gives up", handOff, ticketLeftBehind},
 }
 
@@ -108,7 +109,7 @@ func Mutants() []subjects.Subject {
 }
 
 // mutantOf returns a mutant that promises what s does.
-func mutantOf(s subjects.Subject, name, summary, breaks string, open func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
+func mutantOf(s subjects.Subject, name, summary, breaks string, open func(subject.Env) (subject.Locker, error)) subjects.Subject {
 	s.Name = name
 	s.Summary = "mutant: " + summary
 	s.Source += ", with one rule broken"
@@ -131,7 +132,7 @@ func Mutate(name string, store lock.Store, cfg lock.Config) (lock.Store, lock.Co
 
 // A call is one acquire. It travels in the context, so that a mutant's store can tell what a request is for.
 type call struct {
-	subjects.Options
+	subject.Options
 	granted atomic.Bool
 	queued  atomic.Bool // set only by the mutants that need it
 	entered atomic.Bool // likewise: it has tried to write the lock's record
@@ -139,7 +140,7 @@ type call struct {
 
 type callKey struct{}
 
-func withCall(ctx context.Context, o subjects.Options) context.Context {
+func withCall(ctx context.Context, o subject.Options) context.Context {
 	return context.WithValue(ctx, callKey{}, &call{Options: o})
 }
 

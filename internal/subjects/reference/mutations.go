@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // onSwap replaces the writes of the keys for which match returns true. swap gets the store as it was.
@@ -61,7 +61,7 @@ func (p *parts) skipWrites(match func(key string) bool, when func(ctx context.Co
 func (p *parts) setClock(now func() time.Duration) {
 	clock := &otherClock{p.cfg.Runtime, now}
 	p.cfg.Runtime = clock
-	p.wrap = func(l refLease) subjects.Lease { return clockedLease{l, clock} }
+	p.wrap = func(l refLease) subject.Lease { return clockedLease{l, clock} }
 }
 
 type otherClock struct {
@@ -208,7 +208,7 @@ func waiterTokenNotRaised(p *parts) {
 }
 
 func readerTokenNotRaised(p *parts) {
-	p.wrap = func(l refLease) subjects.Lease { return lowTokenLease{l} }
+	p.wrap = func(l refLease) subject.Lease { return lowTokenLease{l} }
 }
 
 type lowTokenLease struct{ refLease }
@@ -277,7 +277,7 @@ func acquireNotUndone(p *parts) {
 }
 
 // ticketsIgnored hides the tickets of writers from the calls for which when returns true.
-func ticketsIgnored(when func(subjects.Options) bool) mutation {
+func ticketsIgnored(when func(subject.Options) bool) mutation {
 	return func(p *parts) {
 		p.store = scanStore{forward(p.store), func(ctx context.Context, key string) bool {
 			return when(callOf(ctx).Options) && strings.HasSuffix(key, string(lock.Exclusive))
@@ -306,7 +306,7 @@ func ticketLeftBehind(p *parts) {
 
 func dataRemembered(p *parts) {
 	cache := new(sync.Map)
-	p.wrap = func(l refLease) subjects.Lease { return cachingLease{l, cache} }
+	p.wrap = func(l refLease) subject.Lease { return cachingLease{l, cache} }
 }
 
 // cachingLease prefers the client's cached data to the record.
@@ -347,7 +347,7 @@ func guessOutcome(guess error) mutation {
 	return func(p *parts) {
 		p.onSwap(isLock, func(inner lock.Store) swapFunc {
 			return func(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
-				ctx, stop := subjects.WithTimeout(ctx, p.env.Runtime, p.env.Settings.RequestTimeout/4)
+				ctx, stop := subject.WithTimeout(ctx, p.env.Runtime, p.env.Settings.RequestTimeout/4)
 				defer stop()
 				revision, err := inner.CompareAndSwap(ctx, key, old, value)
 				if err != nil && !lock.Definite(err) {

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Name is the name of the reference lock. Its variants are named reference/VARIANT.
@@ -27,15 +28,15 @@ func Fair() subjects.Subject {
 }
 
 // variant returns a subject that is built on package lock.
-func variant(name, summary string, promises func(subjects.Settings) history.Promises, open func(subjects.Env) (subjects.Locker, error)) subjects.Subject {
-	return subjects.Subject{
+func variant(name, summary string, promises func(subject.Settings) history.Promises, open func(subject.Env) (subject.Locker, error)) subjects.Subject {
+	return subjects.Subject{Spec: subject.Spec{
 		Name: name, Summary: summary, Source: "lock/", Promises: promises, New: open,
 		Preemptible: true, LossSignal: true, SharedMode: true, Contract: history.Contract{Lease: history.Renewed},
-	}
+	}}
 }
 
 // referencePromises returns what the default configuration promises. That includes no order.
-func referencePromises(s subjects.Settings) history.Promises {
+func referencePromises(s subject.Settings) history.Promises {
 	p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 	margin := slowClockMargin(p)
 	p.LossNotice = true
@@ -64,12 +65,12 @@ func referencePromises(s subjects.Settings) history.Promises {
 }
 
 // fairPromises returns what Config.Fair promises.
-func fairPromises(s subjects.Settings) history.Promises {
+func fairPromises(s subject.Settings) history.Promises {
 	return withOrder(referencePromises(s), s)
 }
 
 // withOrder adds to p what the queue gives and costs.
-func withOrder(p history.Promises, s subjects.Settings) history.Promises {
+func withOrder(p history.Promises, s subject.Settings) history.Promises {
 	// At worst a reader creates its key (1), scans and deletes expired tickets (3), scans again (1), drops
 	// readers (2), loses its write and reads why (2), reads the holders (1), and stores its ticket (1).
 	p.WaitRoundTrips = 11
@@ -95,7 +96,7 @@ func slowClockMargin(p history.Promises) time.Duration { return 2 * (p.ShortestL
 // requestTimeout returns the lock's RequestTimeout. That of s is for locks that send one request
 // at a time. This one sends copies meanwhile, and waits three times as long. The default of s
 // selects the lock's own default.
-func requestTimeout(s subjects.Settings) time.Duration {
+func requestTimeout(s subject.Settings) time.Duration {
 	if s.RequestTimeout == s.TTL/6 {
 		return lock.Config{TTL: s.TTL}.WithDefaults().RequestTimeout
 	}
@@ -103,7 +104,7 @@ func requestTimeout(s subjects.Settings) time.Duration {
 }
 
 // configFor returns the configuration of a client with the settings and the clocks of env.
-func configFor(env subjects.Env) lock.Config {
+func configFor(env subject.Env) lock.Config {
 	s := env.Settings
 	return lock.Config{
 		Owner: env.Owner, TTL: s.TTL, RenewEvery: s.RenewEvery, PollEvery: s.PollEvery,
@@ -125,17 +126,17 @@ type setup struct {
 	// mutate, if set, gives the lock a bug.
 	mutate mutation
 	// wrap, if set, returns the lease that the harness gets.
-	wrap func(refLease) subjects.Lease
+	wrap func(refLease) subject.Lease
 }
 
 // open is Subject.New.
-func (s setup) open(env subjects.Env) (subjects.Locker, error) { return s.newLocker(env) }
+func (s setup) open(env subject.Env) (subject.Locker, error) { return s.newLocker(env) }
 
-func (s setup) newLocker(env subjects.Env) (*refLocker, error) {
+func (s setup) newLocker(env subject.Env) (*refLocker, error) {
 	p := &parts{store: env.Store, cfg: configFor(env), env: env, wrap: s.wrap}
 	p.cfg.Fair = s.fair
 	if p.wrap == nil {
-		p.wrap = func(l refLease) subjects.Lease { return l }
+		p.wrap = func(l refLease) subject.Lease { return l }
 	}
 	if s.mutate != nil {
 		s.mutate(p)
@@ -157,10 +158,10 @@ func lostInStore(err error) bool {
 
 type refLocker struct {
 	client *lock.Client
-	wrap   func(refLease) subjects.Lease
+	wrap   func(refLease) subject.Lease
 }
 
-func options(o subjects.Options) []lock.Option {
+func options(o subject.Options) []lock.Option {
 	var options []lock.Option
 	if o.Shared {
 		options = append(options, lock.WithMode(lock.Shared))
@@ -174,7 +175,7 @@ func options(o subjects.Options) []lock.Option {
 	return options
 }
 
-func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (r *refLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	acquire := r.client.Acquire
 	if o.Try {
 		acquire = r.client.TryAcquire
@@ -187,7 +188,7 @@ func (r *refLocker) Acquire(ctx context.Context, name string, o subjects.Options
 }
 
 // Do implements Doer.
-func (r *refLocker) Do(ctx context.Context, name string, o subjects.Options, f func(context.Context, subjects.Lease) error) error {
+func (r *refLocker) Do(ctx context.Context, name string, o subject.Options, f func(context.Context, subject.Lease) error) error {
 	return r.client.Do(withCall(ctx, o), name, func(ctx context.Context, l *lock.Lease) error {
 		return f(ctx, r.wrap(refLease{l}))
 	}, options(o)...)
@@ -211,12 +212,12 @@ func (r *refLocker) Inspect(ctx context.Context, name string) (owner string, tok
 type refLease struct{ l *lock.Lease }
 
 var (
-	_ subjects.Doer            = (*refLocker)(nil)
-	_ subjects.Closer          = (*refLocker)(nil)
-	_ subjects.Inspector       = (*refLocker)(nil)
-	_ subjects.Renewer         = refLease{}
-	_ subjects.ValidityChecker = refLease{}
-	_ subjects.DataCarrier     = refLease{}
+	_ subject.Doer            = (*refLocker)(nil)
+	_ subject.Closer          = (*refLocker)(nil)
+	_ subject.Inspector       = (*refLocker)(nil)
+	_ subject.Renewer         = refLease{}
+	_ subject.ValidityChecker = refLease{}
+	_ subject.DataCarrier     = refLease{}
 )
 
 func (l refLease) Token() uint64                     { return l.l.Token() }

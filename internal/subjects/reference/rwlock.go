@@ -12,21 +12,22 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // RWLock returns a small read-write lock whose writers can downgrade. Package lock has no downgrade,
 // but other libraries do, and the harness's checks of them need a subject of their own.
 func RWLock() subjects.Subject {
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "rwlock", Summary: "a toy read-write lock with fixed leases and a downgrade", Source: "internal/subjects/reference/rwlock.go",
 		SharedMode: true, Downgrades: true, Contract: history.Contract{Lease: history.Fixed}, New: downgradeBug(0).open,
-		Promises: func(s subjects.Settings) history.Promises {
+		Promises: func(s subject.Settings) history.Promises {
 			p := history.LeasePromises(s.TTL, s.MaxClockDriftPPM)
 			p.Release = history.ReleaseProvesGone
 			p.Tokens = true
 			return p
 		},
-	}
+	}}
 }
 
 // A downgradeBug selects a mutant of RWLock.
@@ -46,7 +47,7 @@ func downgradeMutants() []subjects.Subject {
 	}
 }
 
-func (bug downgradeBug) open(env subjects.Env) (subjects.Locker, error) {
+func (bug downgradeBug) open(env subject.Env) (subject.Locker, error) {
 	return &rwLock{Env: env, bug: bug}, nil
 }
 
@@ -63,7 +64,7 @@ type rwHolder struct {
 }
 
 type rwLock struct {
-	subjects.Env
+	subject.Env
 	bug  downgradeBug
 	seen sync.Map // from the id of a holder to when this client first saw it
 }
@@ -75,7 +76,7 @@ func (k *rwLock) drift(ttl time.Duration) time.Duration {
 // update writes the changes of edit to the record, from which it has removed the expired holders. It
 // starts again after a conflict.
 func (k *rwLock) update(ctx context.Context, name string, edit func(*rwRecord) error) error {
-	ctx, stop := subjects.WithTimeout(ctx, k.Runtime, k.Settings.TTL/2)
+	ctx, stop := subject.WithTimeout(ctx, k.Runtime, k.Settings.TTL/2)
 	defer stop()
 	for ctx.Err() == nil {
 		r := rwRecord{Holders: map[string]rwHolder{}}
@@ -105,7 +106,7 @@ func (k *rwLock) update(ctx context.Context, name string, edit func(*rwRecord) e
 }
 
 // grant adds a holder to the record, unless admit returns an error or others exclude it.
-func (k *rwLock) grant(ctx context.Context, name string, shared bool, admit func(*rwRecord) error) (subjects.Lease, error) {
+func (k *rwLock) grant(ctx context.Context, name string, shared bool, admit func(*rwRecord) error) (subject.Lease, error) {
 	l := &rwLease{k: k, name: name}
 	own := rwHolder{Call: k.Runtime.Uint64(), Shared: shared, TTL: k.Settings.TTL}
 	err := k.update(ctx, name, func(r *rwRecord) error {
@@ -132,7 +133,7 @@ func (k *rwLock) grant(ctx context.Context, name string, shared bool, admit func
 }
 
 // Acquire implements Locker.
-func (k *rwLock) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (k *rwLock) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	for {
 		l, err := k.grant(ctx, name, o.Shared, func(*rwRecord) error { return nil })
 		if o.Try || !errors.Is(err, lock.ErrHeld) {
@@ -164,13 +165,13 @@ func (l *rwLease) Release(ctx context.Context) error {
 }
 
 // Downgrade implements Downgrader. One write replaces the writer with a reader.
-func (l *rwLease) Downgrade(ctx context.Context) (subjects.Lease, error) {
+func (l *rwLease) Downgrade(ctx context.Context) (subject.Lease, error) {
 	k := l.k
 	if k.bug == downgradeLetsGo {
 		if err := l.Release(ctx); err != nil {
 			return nil, err
 		}
-		return k.Acquire(ctx, l.name, subjects.Options{Shared: true})
+		return k.Acquire(ctx, l.name, subject.Options{Shared: true})
 	}
 	return k.grant(ctx, l.name, true, func(r *rwRecord) error {
 		if _, held := r.Holders[l.id]; !held && k.bug != downgradeBlind {

@@ -6,6 +6,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // semaphoreHolders is the number of permits.
@@ -31,7 +32,7 @@ func FairSemaphore() subjects.Subject {
 
 // semaphorePromises returns the reference promises that hold across permits. Order and hand-off are
 // defined only for a lock with one holder.
-func semaphorePromises(s subjects.Settings) history.Promises {
+func semaphorePromises(s subject.Settings) history.Promises {
 	p := referencePromises(s)
 	p.Holders = semaphoreHolders
 	p.Tokens = false // each permit has its own sequence
@@ -56,14 +57,14 @@ type semaphore struct {
 }
 
 // open returns a client with the settings of s.
-func (s semaphore) open(env subjects.Env) (subjects.Locker, error) {
+func (s semaphore) open(env subject.Env) (subject.Locker, error) {
 	ref, err := setup{fair: s.fair, wrap: asPermit}.newLocker(env)
 	s.ref = ref
 	return &s, err
 }
 
 // Acquire implements Locker.
-func (s semaphore) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (s semaphore) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	permits := lockNames(name, s.permits)
 	l, err := acquireAny(ctx, s.ref.client, permits, o.Try, options(o))
 	if err != nil {
@@ -99,12 +100,12 @@ func acquireAny(ctx context.Context, c *lock.Client, names []string, try bool, o
 // permit and not to the semaphore.
 type permitLease struct {
 	tokenless
-	subjects.Renewer
-	subjects.ValidityChecker
+	subject.Renewer
+	subject.ValidityChecker
 }
 
-type tokenless struct{ subjects.Lease }
+type tokenless struct{ subject.Lease }
 
 func (tokenless) Token() uint64 { return 0 }
 
-func asPermit(l refLease) subjects.Lease { return permitLease{tokenless{l}, l, l} }
+func asPermit(l refLease) subject.Lease { return permitLease{tokenless{l}, l, l} }

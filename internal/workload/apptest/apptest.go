@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Lease is the lease of the programs under test. It is long enough for a busy host.
@@ -25,7 +26,7 @@ const Lease = 2 * time.Second
 
 // Run probes a on a backend. If only is not empty, it selects the probes by their names.
 func Run(t *testing.T, backendName string, a subjects.Application, only ...string) (*explore.Summary, error) {
-	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
+	subject := subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a}
 	config := explore.Config{Backends: []backend.Kind{backend.None()}, Only: only}
 	return explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, config)
 }

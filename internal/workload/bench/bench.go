@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // DefaultTTL is the ttl of a Target that sets none. It is short because measuring a failover takes
@@ -162,7 +163,7 @@ type session struct {
 	// Driver makes the clients' calls, injects faults and tells the time.
 	*executor.Driver
 	// Settings has the clients' TTL, renewal interval (RenewEvery) and poll interval (PollEvery).
-	subjects.Settings
+	subject.Settings
 	target Target
 	// clients is the number of clients.
 	clients int

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Most tests run in the simulator, where times are exact and the same in every run.
@@ -42,11 +43,11 @@ func simulated(s subjects.Subject) bench.Target {
 func reference(t *testing.T) bench.Target { return simulated(builtIn(t, "reference")) }
 
 // variant returns the reference lock with other settings than it is given, or a changed acquire.
-func variant(t *testing.T, name string, settings func(*subjects.Settings), acquire func(context.Context, subjects.Locker, string) (subjects.Lease, error)) subjects.Subject {
+func variant(t *testing.T, name string, settings func(*subject.Settings), acquire func(context.Context, subject.Locker, string) (subject.Lease, error)) subjects.Subject {
 	s := builtIn(t, "reference")
 	open := s.New
-	s.Name, s.Promises = name, func(subjects.Settings) history.Promises { return history.Promises{} }
-	s.New = func(env subjects.Env) (subjects.Locker, error) {
+	s.Name, s.Promises = name, func(subject.Settings) history.Promises { return history.Promises{} }
+	s.New = func(env subject.Env) (subject.Locker, error) {
 		if settings != nil {
 			settings(&env.Settings)
 		}
@@ -54,7 +55,7 @@ func variant(t *testing.T, name string, settings func(*subjects.Settings), acqui
 		if acquire == nil || err != nil {
 			return l, err
 		}
-		return lockerFunc(func(ctx context.Context, name string) (subjects.Lease, error) {
+		return lockerFunc(func(ctx context.Context, name string) (subject.Lease, error) {
 			return acquire(context.WithValue(ctx, ownerKey{}, env.Owner), l, name)
 		}), nil
 	}
@@ -63,16 +64,16 @@ func variant(t *testing.T, name string, settings func(*subjects.Settings), acqui
 
 type ownerKey struct{}
 
-type lockerFunc func(context.Context, string) (subjects.Lease, error)
+type lockerFunc func(context.Context, string) (subject.Lease, error)
 
-func (f lockerFunc) Acquire(ctx context.Context, name string, _ subjects.Options) (subjects.Lease, error) {
+func (f lockerFunc) Acquire(ctx context.Context, name string, _ subject.Options) (subject.Lease, error) {
 	return f(ctx, name)
 }
 
 // fixedTTL returns a lock that ignores its ttl.
 func fixedTTL(t *testing.T, ttl time.Duration) subjects.Subject {
-	return variant(t, "fixed", func(s *subjects.Settings) {
-		*s = subjects.Settings{TTL: ttl, RenewEvery: ttl / 3, PollEvery: ttl / 10, RequestTimeout: ttl / 4}
+	return variant(t, "fixed", func(s *subject.Settings) {
+		*s = subject.Settings{TTL: ttl, RenewEvery: ttl / 3, PollEvery: ttl / 10, RequestTimeout: ttl / 4}
 	}, nil)
 }
 
@@ -81,14 +82,14 @@ func unrenewed(t *testing.T) subjects.Subject {
 	return variant(t, "unrenewed", nil, withoutRenewal)
 }
 
-func withoutRenewal(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
-	return l.Acquire(ctx, name, subjects.Options{NoRenewal: true})
+func withoutRenewal(ctx context.Context, l subject.Locker, name string) (subject.Lease, error) {
+	return l.Acquire(ctx, name, subject.Options{NoRenewal: true})
 }
 
 // grantAll returns a lock that excludes nobody: each client has its own.
 func grantAll(t *testing.T) subjects.Subject {
-	return variant(t, "grant-all", nil, func(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
-		return l.Acquire(ctx, ctx.Value(ownerKey{}).(string)+"-"+name, subjects.Options{})
+	return variant(t, "grant-all", nil, func(ctx context.Context, l subject.Locker, name string) (subject.Lease, error) {
+		return l.Acquire(ctx, ctx.Value(ownerKey{}).(string)+"-"+name, subject.Options{})
 	})
 }
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const (
@@ -41,7 +41,7 @@ func TestFailoverOfUnrenewedLock(t *testing.T) {
 
 // A lease that outlasts the ttl need not have been renewed.
 func TestFailoverOfRoundedLease(t *testing.T) {
-	target := simulated(variant(t, "rounded", func(s *subjects.Settings) { s.TTL = ttl }, withoutRenewal))
+	target := simulated(variant(t, "rounded", func(s *subject.Settings) { s.TTL = ttl }, withoutRenewal))
 	target.TTL = 1200 * ms
 	duration := bench.DefaultFailoverTTLs * ttl // each trial takes as long as the real lease
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: target, Failures: crash, Duration: duration}))
@@ -49,14 +49,14 @@ func TestFailoverOfRoundedLease(t *testing.T) {
 }
 
 // overclaiming is a lease whose holder believes in it for too long.
-type overclaiming struct{ subjects.Lease }
+type overclaiming struct{ subject.Lease }
 
 func (l overclaiming) Lost() context.Context { return context.Background() }
 
 func (l overclaiming) ValidUntil() (time.Duration, bool) { return math.MaxInt64 / 2, true }
 
 func TestFailoverReportsOverlapWithoutFailure(t *testing.T) {
-	subject := variant(t, "overclaiming", nil, func(ctx context.Context, l subjects.Locker, name string) (subjects.Lease, error) {
+	subject := variant(t, "overclaiming", nil, func(ctx context.Context, l subject.Locker, name string) (subject.Lease, error) {
 		lease, err := withoutRenewal(ctx, l, name)
 		return overclaiming{lease}, err
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 const s = time.Second
@@ -71,7 +72,7 @@ func TestTuneLeavesMarginAndReserve(t *testing.T) {
 
 // brittleStore fails for good after limit errors in a row, like a library whose renewal thread gives up.
 type brittleStore struct {
-	subjects.RawStore
+	subject.RawStore
 	limit    func() int
 	failures int
 }
@@ -93,13 +94,13 @@ func (b *brittleStore) CompareAndSwap(
 
 // brittle returns a lock that gives up after limit() errors, but not after timeouts.
 func brittle(t *testing.T, limit func() int) bench.Target {
-	subject := variant(t, "brittle", nil, nil)
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	tested := variant(t, "brittle", nil, nil)
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		env.Store = &brittleStore{RawStore: env.Store, limit: limit}
 		return open(env)
 	}
-	return simulated(subject)
+	return simulated(tested)
 }
 
 // One reset is not enough: connections must be refused for the whole outage.
@@ -122,7 +123,7 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 		}
 	}
 	losesLock := brittle(t, func() int { return map[bool]int{true: 1, false: math.MaxInt}[inTrial] })
-	failsOverLate := simulated(variant(t, "late", func(set *subjects.Settings) {
+	failsOverLate := simulated(variant(t, "late", func(set *subject.Settings) {
 		if inTrial {
 			set.TTL += set.TTL / 2
 		}
@@ -130,7 +131,7 @@ func TestTuneWithholdsAdviceThatFailsItsTrial(t *testing.T) {
 	targets := map[string]bench.Target{"did not survive an outage (disconnect)": losesLock, "a failover took": failsOverLate}
 	for want, target := range targets {
 		starts, target.Progress = 0, progress
-		target.Subject.DescribeSettings = func(subjects.Settings) string { return "settings" }
+		target.Subject.DescribeSettings = func(subject.Settings) string { return "settings" }
 		c := bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}, Needs: result.Needs{Survive: 5 * s}}
 		r := must(t)(bench.Tune(t.Context(), c))
 		wantText(t, r.Answer, want)
@@ -151,7 +152,7 @@ func TestTuneWithholdsAdviceThatFailsNowAndThen(t *testing.T) {
 
 func TestTuneNamesTheLibrarysSettings(t *testing.T) {
 	target := reference(t)
-	target.Subject.DescribeSettings = func(s subjects.Settings) string { return "Lease " + s.TTL.String() + ", Beat " + s.RenewEvery.String() }
+	target.Subject.DescribeSettings = func(s subject.Settings) string { return "Lease " + s.TTL.String() + ", Beat " + s.RenewEvery.String() }
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: target, TTLs: []time.Duration{30 * s}}))
 	if !slices.Equal(r.Settings, []string{"Lease 30s, Beat 10s"}) {
 		t.Error(r.Settings)
@@ -160,7 +161,7 @@ func TestTuneNamesTheLibrarysSettings(t *testing.T) {
 
 // lateStopLease has no deadline. Its loss signal replaces that of the lease.
 type lateStopLease struct {
-	subjects.Lease
+	subject.Lease
 	lost context.Context
 }
 
@@ -171,12 +172,12 @@ func (l lateStopLease) Lost() context.Context           { return l.lost }
 // third of the ttl before its lease ends, but stops only once the store answers again. So it stops in
 // time after a short outage, and too late during a long one.
 func stopsLate(t *testing.T) subjects.Subject {
-	subject := variant(t, "late-stop", nil, nil)
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	tested := variant(t, "late-stop", nil, nil)
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		locker, err := open(env)
-		return lockerFunc(func(ctx context.Context, name string) (subjects.Lease, error) {
-			lease, err := locker.Acquire(ctx, name, subjects.Options{})
+		return lockerFunc(func(ctx context.Context, name string) (subject.Lease, error) {
+			lease, err := locker.Acquire(ctx, name, subject.Options{})
 			if err != nil {
 				return nil, err
 			}
@@ -191,7 +192,7 @@ func stopsLate(t *testing.T) subjects.Subject {
 					}
 				}
 				for answered := false; !answered; {
-					ctx, cancel := subjects.WithTimeout(context.Background(), env.Runtime, 200*ms)
+					ctx, cancel := subject.WithTimeout(context.Background(), env.Runtime, 200*ms)
 					_, err := env.Store.Get(ctx, "any")
 					cancel()
 					answered = errors.Is(err, lock.ErrNotFound) || env.Runtime.Sleep(context.Background(), 10*ms) != nil
@@ -200,7 +201,7 @@ func stopsLate(t *testing.T) subjects.Subject {
 			return lateStopLease{lease, lost}, nil
 		}), err
 	}
-	return subject
+	return tested
 }
 
 func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
@@ -218,7 +219,7 @@ func TestTuneTriesPartitionBeyondTTL(t *testing.T) {
 // On a slow host, renewals at the first, short ttl come later than they were asked for.
 func TestTuneGoesOnAfterSlowRenewals(t *testing.T) {
 	slow.Test(t)
-	subject := variant(t, "slow", func(c *subjects.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
+	subject := variant(t, "slow", func(c *subject.Settings) { c.RenewEvery = max(c.RenewEvery, 400*ms) }, nil)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(subject), Needs: result.Needs{MaxFailover: 15 * s, Survive: 9 * s}}))
 	wantText(t, r.Answer, "Use ttl 13s, renew every 1.3s:")
 }
@@ -287,7 +288,7 @@ func TestTuneWithHighLatency(t *testing.T) {
 }
 
 func TestTuneReportsActualRenewal(t *testing.T) {
-	stubborn := variant(t, "stubborn", func(set *subjects.Settings) { set.RenewEvery = set.TTL / 3 }, nil)
+	stubborn := variant(t, "stubborn", func(set *subject.Settings) { set.RenewEvery = set.TTL / 3 }, nil)
 	r := must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: simulated(stubborn), TTLs: []time.Duration{30 * s}, Renewals: []bench.Renewal{{Every: 2 * s}}}))
 	wantText(t, r.Answer, "renew every 10s")
 	wantText(t, strings.Join(r.Notes, "\n"), "not every 2s")

@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // An elector is a service whose standbys ask so rarely that a leader's mistakes overlap with nobody's work.
@@ -191,7 +192,7 @@ func TestStrictGivesStandbyNoMoreTime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := subjects.Application{Command: []string{os.Args[0], serviceFlag, "copies", "{address}", "{lock}"}, Work: "tick"}
-	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a},
+	s, err := explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a},
 		scenario.Scenario{Backend: backend.TCPPrefix + apptest.StartStore(t)}, explore.Config{Strict: true, Only: []string{"leader/0/crash"}})
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +241,7 @@ func TestSlowServerCostsOneRun(t *testing.T) {
 		return backend.None().Open(ctx, o)
 	}
 	a := &subjects.Application{Command: []string{"sh", "-c", flockService}, Work: "tick"}
-	s, err := explore.Run(t.Context(), subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: a},
+	s, err := explore.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: a},
 		scenario.Scenario{Backend: kind.Name}, explore.Config{Backends: []backend.Kind{kind}, Only: []string{"leader/0/terminate"}})
 	if err != nil {
 		t.Fatal(err)

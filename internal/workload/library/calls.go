@@ -10,16 +10,16 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // The options of an exclusive acquire that waits for the lock, and of one that only tries it.
-var blocking, trying = subjects.Options{}, subjects.Options{Try: true}
+var blocking, trying = subject.Options{}, subject.Options{Try: true}
 
 // startOn makes a client begin an acquire, and returns without waiting for the result. lock is an
 // index into p.locks, which grows as needed. startOn returns nil if the player has halted.
-func (p *player) startOn(lock, client int, o subjects.Options) *executor.Acquisition {
+func (p *player) startOn(lock, client int, o subject.Options) *executor.Acquisition {
 	if client == victim {
 		p.warmUp()
 	}
@@ -39,13 +39,13 @@ func (p *player) startOn(lock, client int, o subjects.Options) *executor.Acquisi
 }
 
 // start is like startOn, for the first lock, which is the one under test.
-func (p *player) start(client int, o subjects.Options) *executor.Acquisition {
+func (p *player) start(client int, o subject.Options) *executor.Acquisition {
 	return p.startOn(0, client, o)
 }
 
 // startAs is like start, for a holder of a sequence. It remembers the acquire, so that the holder's
 // later calls, such as a release, are made on it.
-func (p *player) startAs(h script.Holder, o subjects.Options) *executor.Acquisition {
+func (p *player) startAs(h script.Holder, o subject.Options) *executor.Acquisition {
 	a := p.start(h.Role(), o)
 	if a != nil {
 		p.holders[h] = a

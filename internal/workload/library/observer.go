@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // tooSlow is the reason to skip a probe in which a lease expired before it could be challenged.
@@ -33,7 +33,7 @@ func (p *player) challengeAll() {
 		return
 	}
 	try := func(lock int, shared bool) {
-		a := p.startOn(lock, observer, subjects.Options{Try: true, Shared: shared})
+		a := p.startOn(lock, observer, subject.Options{Try: true, Shared: shared})
 		p.finish(a)
 		p.release(a)
 	}
@@ -64,7 +64,7 @@ func (p *player) keep(set ...*executor.Acquisition) {
 }
 
 // takeTurn lets a client acquire the first lock, hold it against the observer, and release it.
-func (p *player) takeTurn(client int, o subjects.Options) *executor.Acquisition {
+func (p *player) takeTurn(client int, o subject.Options) *executor.Acquisition {
 	a := p.start(client, o)
 	p.awaitGrant(a)
 	p.keep(a)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // react plays the reaction to the current fault, and ends the fault.
@@ -220,7 +220,7 @@ func (p *player) retry() {
 	p.release(p.of[contender]...)
 	if !some(open, p.of[victim]) {
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + timing.RetryAge(p.Lease) - p.Now())
-		p.finish(p.startAs(script.A, subjects.Options{Try: true, Shared: shared(p.holders[script.A])}))
+		p.finish(p.startAs(script.A, subject.Options{Try: true, Shared: shared(p.holders[script.A])}))
 	}
 	p.contend()
 }

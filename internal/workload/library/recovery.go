@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // recoverWith plays the recovery. It begins with the calls of continuation, which may be empty.
@@ -194,7 +194,7 @@ func (p *player) reuse() {
 	// A library may keep separate state for each mode, so the shared mode is tested too if it was
 	// used.
 	if some(shared, p.of[victim]) {
-		p.takeTurn(victim, subjects.Options{Shared: true})
+		p.takeTurn(victim, subject.Options{Shared: true})
 	}
 	a := p.takeTurn(victim, blocking)
 	// After a fault of the store, a broken connection in the victim's pool may cost this lease, or

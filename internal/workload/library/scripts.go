@@ -15,9 +15,9 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // playScript plays the probe's script. Until a fault fires, a script must make the same calls as in
@@ -216,7 +216,7 @@ const burstHold = 2 * time.Millisecond
 // burst lets all three roles acquire and release the lock as fast as they can, each on a task of
 // its own. That finds races that no fault can provoke, because they have no request at which to aim
 // one.
-func (p *player) burst(o subjects.Options) {
+func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
 	// A call counts as hanging if it outlasts the whole burst, and one more call of each role.

@@ -12,8 +12,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // playSequence plays a generated script. After the calls of s, it releases all that they have left,
@@ -31,7 +31,7 @@ func (p *player) playSequence(s script.Sequence) {
 			// The role takes its turn in the mode of its last acquire.
 			for _, c := range slices.Backward(s) {
 				if c.Acquires() && c.Holder.Role() == role {
-					p.takeTurn(role, subjects.Options{Shared: c.Shared()})
+					p.takeTurn(role, subject.Options{Shared: c.Shared()})
 					break
 				}
 			}
@@ -82,11 +82,11 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 func (p *player) makeCall(c script.Call) {
 	switch a := p.holders[c.Holder]; c.Base() {
 	case script.VerbAcquire:
-		p.awaitGrant(p.startAs(c.Holder, subjects.Options{Shared: c.Shared()}))
+		p.awaitGrant(p.startAs(c.Holder, subject.Options{Shared: c.Shared()}))
 	case script.VerbTry:
-		p.finish(p.startAs(c.Holder, subjects.Options{Shared: c.Shared(), Try: true}))
+		p.finish(p.startAs(c.Holder, subject.Options{Shared: c.Shared(), Try: true}))
 	case script.VerbWait:
-		p.awaitQueued(p.startAs(c.Holder, subjects.Options{Shared: c.Shared()}))
+		p.awaitQueued(p.startAs(c.Holder, subject.Options{Shared: c.Shared()}))
 	case script.VerbRelease:
 		p.releaseOrRepeat(a)
 	case script.VerbCancel:

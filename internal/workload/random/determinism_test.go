@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -143,9 +144,9 @@ func TestSeedsDiffer(t *testing.T) {
 // changes these hashes. Such a change also invalidates users' recorded seeds, so if it is
 // intended, update the hashes and say so in the changelog.
 func TestPinnedTraceHashes(t *testing.T) {
-	subject := subjects.Subject{Name: "frozen", Preemptible: true, New: func(env subjects.Env) (subjects.Locker, error) {
+	subject := subjects.Subject{Spec: subject.Spec{Name: "frozen", Preemptible: true, New: func(env subject.Env) (subject.Locker, error) {
 		return frozenLock{env}, nil
-	}}
+	}}}
 	for _, c := range []struct {
 		faults string
 		seed   uint64
@@ -184,9 +185,9 @@ func TestPinnedTraceHashes(t *testing.T) {
 
 // frozenLock is a toy lock whose record is a wall-clock expiry time. It does not need to be
 // correct. Do not change it: the pinned hashes depend on every request that it makes.
-type frozenLock struct{ env subjects.Env }
+type frozenLock struct{ env subject.Env }
 
-func (l frozenLock) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l frozenLock) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	for {
 		lease, err := l.try(ctx, name)
 		if err == nil || o.Try || l.env.Runtime.Sleep(ctx, l.env.Settings.PollEvery) != nil {
@@ -195,7 +196,7 @@ func (l frozenLock) Acquire(ctx context.Context, name string, o subjects.Options
 	}
 }
 
-func (l frozenLock) try(ctx context.Context, name string) (subjects.Lease, error) {
+func (l frozenLock) try(ctx context.Context, name string) (subject.Lease, error) {
 	ctx, stop := l.withTimeout(ctx)
 	defer stop()
 	record, err := l.env.Store.Get(ctx, name)

@@ -23,6 +23,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -127,16 +128,16 @@ func (l lockLibrary) lock(ctx context.Context, name string) (*lockSession, error
 
 // libraryLock returns a subject that uses lockLibrary unmodified.
 func libraryLock() subjects.Subject {
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "library", RealServer: true, Contract: history.Contract{Lease: history.Connection},
-		Promises: func(subjects.Settings) history.Promises {
+		Promises: func(subject.Settings) history.Promises {
 			return history.Promises{Tokens: true, FencedOnly: true, EndIsFinal: true}
 		},
-		New: func(env subjects.Env) (subjects.Locker, error) {
+		New: func(env subject.Env) (subject.Locker, error) {
 			dial := func(ctx context.Context) (net.Conn, error) { return env.Server.Dial(ctx, "tcp", "locks.example:1") }
 			return libraryLocker{env.Server.Namespace, lockLibrary{dial}}, nil
 		},
-	}
+	}}
 }
 
 type libraryLocker struct {
@@ -144,7 +145,7 @@ type libraryLocker struct {
 	lockLibrary
 }
 
-func (l libraryLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l libraryLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	callCtx := ctx
 	if o.Try {
 		limited, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
@@ -205,13 +206,13 @@ func TestLibrarySurvivesCrashesAndOutage(t *testing.T) {
 
 // placeSubject returns a subject that reports its Env.Server to seen, and then behaves like libraryLock on the
 // server that dial reaches.
-func placeSubject(seen func(subjects.Env), dial func(context.Context, subjects.Server) (net.Conn, error)) subjects.Subject {
-	subject := libraryLock()
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+func placeSubject(seen func(subject.Env), dial func(context.Context, subject.Server) (net.Conn, error)) subjects.Subject {
+	tested := libraryLock()
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		seen(env)
 		return libraryLocker{env.Server.Namespace, lockLibrary{func(ctx context.Context) (net.Conn, error) { return dial(ctx, env.Server) }}}, nil
 	}
-	return subject
+	return tested
 }
 
 func TestSeveralServersHaveOwnProxies(t *testing.T) {
@@ -224,7 +225,7 @@ func TestSeveralServersHaveOwnProxies(t *testing.T) {
 	servers := []string{idle.Addr().String(), startLockServer(t)}
 	var mu sync.Mutex
 	known := map[string]bool{servers[0]: true, servers[1]: true}
-	subject := placeSubject(func(env subjects.Env) {
+	subject := placeSubject(func(env subject.Env) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, address := range env.Server.Addresses {
@@ -233,7 +234,7 @@ func TestSeveralServersHaveOwnProxies(t *testing.T) {
 			}
 			known[address] = true
 		}
-	}, func(ctx context.Context, s subjects.Server) (net.Conn, error) {
+	}, func(ctx context.Context, s subject.Server) (net.Conn, error) {
 		return s.Dial(ctx, "tcp", s.Addresses[1])
 	})
 	s := liveScenario(t, "tcp://"+strings.Join(servers, ","), "latency", 300*time.Millisecond, 300*time.Millisecond)
@@ -252,14 +253,14 @@ func TestNoServerSharesDirectory(t *testing.T) {
 	address := startLockServer(t)
 	var mu sync.Mutex
 	directories := map[string]bool{}
-	subject := placeSubject(func(env subjects.Env) {
+	subject := placeSubject(func(env subject.Env) {
 		mu.Lock()
 		defer mu.Unlock()
 		directories[env.Server.Directory] = true
 		if _, err := os.Stat(env.Server.Directory); err != nil || env.Server.Address != "" || env.Server.Namespace == "" {
 			t.Errorf("%+v: %v", env.Server, err)
 		}
-	}, func(ctx context.Context, _ subjects.Server) (net.Conn, error) {
+	}, func(ctx context.Context, _ subject.Server) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	})
 	s := liveScenario(t, "none", "none", 300*time.Millisecond, 300*time.Millisecond)
@@ -281,17 +282,17 @@ func TestNoServerSharesDirectory(t *testing.T) {
 // Each client has a lock of its own, so they overlap.
 func TestLibraryViolationShowsRequests(t *testing.T) {
 	takesRealTime(t)
-	subject := libraryLock()
-	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{EndIsFinal: true} }
-	open := subject.New
+	tested := libraryLock()
+	tested.Promises = func(subject.Settings) history.Promises { return history.Promises{EndIsFinal: true} }
+	open := tested.New
 	var clients atomic.Int64
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		env.Server.Namespace += fmt.Sprint(clients.Add(1))
 		return open(env)
 	}
 	s := liveScenario(t, "locks", "none", 300*time.Millisecond, 2*time.Second)
 	s.Subject = "library"
-	r, err := (&random.Runner{Backends: []backend.Kind{backend.Server("locks", startLockServer(t))}}).Run(t.Context(), subject, s)
+	r, err := (&random.Runner{Backends: []backend.Kind{backend.Server("locks", startLockServer(t))}}).Run(t.Context(), tested, s)
 	if err != nil {
 		t.Fatal(err)
 	}

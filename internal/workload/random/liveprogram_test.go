@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // programVariable names the program that the test binary runs instead of the tests.
@@ -49,9 +50,9 @@ func TestMain(m *testing.M) {
 }
 
 // libraryAdapter is libraryLock for the adapter kit.
-func libraryAdapter() lockproof.Adapter[subjects.Lease] {
+func libraryAdapter() lockproof.Adapter[subject.Lease] {
 	var unwatch sync.Map // by lease, since a release cancels Lost too
-	acquire := func(ctx context.Context, call *lockproof.Call, o subjects.Options) (subjects.Lease, error) {
+	acquire := func(ctx context.Context, call *lockproof.Call, o subject.Options) (subject.Lease, error) {
 		dial := func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", call.Address)
 		}
@@ -64,18 +65,18 @@ func libraryAdapter() lockproof.Adapter[subjects.Lease] {
 		}
 		return lease, err
 	}
-	return lockproof.Adapter[subjects.Lease]{
-		Lease: "connection", LossCallback: true, Token: subjects.Lease.Token,
+	return lockproof.Adapter[subject.Lease]{
+		Lease: "connection", LossCallback: true, Token: subject.Lease.Token,
 		Promises: func(lockproof.Env) map[string]any {
 			return map[string]any{"tokens": true, "fenced_only": true, "end_is_final": true}
 		},
-		TryAcquire: func(ctx context.Context, call *lockproof.Call) (subjects.Lease, error) {
-			return acquire(ctx, call, subjects.Options{Try: true})
+		TryAcquire: func(ctx context.Context, call *lockproof.Call) (subject.Lease, error) {
+			return acquire(ctx, call, subject.Options{Try: true})
 		},
-		Acquire: func(ctx context.Context, call *lockproof.Call) (subjects.Lease, error) {
-			return acquire(ctx, call, subjects.Options{})
+		Acquire: func(ctx context.Context, call *lockproof.Call) (subject.Lease, error) {
+			return acquire(ctx, call, subject.Options{})
 		},
-		Release: func(ctx context.Context, lease subjects.Lease) error {
+		Release: func(ctx context.Context, lease subject.Lease) error {
 			if stop, ok := unwatch.LoadAndDelete(lease); ok {
 				stop.(func() bool)()
 			}

@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/limits"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // warmUp lets c0 and c1 each acquire and release a lock of their own, so that both are started and
@@ -82,7 +82,7 @@ func (g *generator) takeReleasedLock() *executor.Acquisition {
 		// The sleeps keep other calls away from the try. The checker excuses a refusal if any other
 		// call overlaps the try, even if they only share a timestamp.
 		g.Sleep(time.Millisecond)
-		try := g.Start(1, g.locks[0], subjects.Options{Try: true})
+		try := g.Start(1, g.locks[0], subject.Options{Try: true})
 		g.Until(g.acquireTimeout(), func() bool { return try.Status().State != executor.Waiting })
 		g.Sleep(time.Millisecond)
 		if try.Status().State != executor.Done {
@@ -146,7 +146,7 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 		}
 	}
 	w.release(g)
-	if next := w.acquire(0, subjects.Options{Try: true}); next != nil {
+	if next := w.acquire(0, subject.Options{Try: true}); next != nil {
 		w.hold(next, 0, w.ttl/4)
 		w.release(next)
 	}
@@ -156,7 +156,7 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 // abandons it, so that another client has to take it over. A lease that does not expire is
 // released.
 func (w *worker) letExpire() {
-	g := w.insist(subjects.Options{NoRenewal: true, WaitLimit: w.acquireTimeout()})
+	g := w.insist(subject.Options{NoRenewal: true, WaitLimit: w.acquireTimeout()})
 	if g == nil {
 		return
 	}
@@ -176,7 +176,7 @@ func (w *worker) contend() {
 	if w.scenario.Readers {
 		hold = 2 * w.ttl
 	}
-	if g := w.insist(subjects.Options{Shared: w.scenario.Readers, WaitLimit: w.scenario.Prologue.HoldFor.D() + w.ttl}); g != nil {
+	if g := w.insist(subject.Options{Shared: w.scenario.Readers, WaitLimit: w.scenario.Prologue.HoldFor.D() + w.ttl}); g != nil {
 		w.hold(g, 0, hold)
 		w.release(g)
 	}
@@ -185,7 +185,7 @@ func (w *worker) contend() {
 // insist acquires lock 0 with the options o. After a failed acquire it sleeps for one polling
 // interval and asks again, until o.WaitLimit has passed in total. It returns nil if the lock was
 // not granted.
-func (w *worker) insist(o subjects.Options) *call.Grant {
+func (w *worker) insist(o subject.Options) *call.Grant {
 	for deadline := w.rt.Now() + o.WaitLimit; ; {
 		g := w.acquire(0, o)
 		if g != nil || w.rt.Now() >= deadline || w.rt.Sleep(w.ctx, w.Settings().PollEvery) != nil {

@@ -18,16 +18,17 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // adapted returns subject with a changed environment.
-func adapted(subject subjects.Subject, adapt func(*subjects.Env)) subjects.Subject {
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+func adapted(tested subjects.Subject, adapt func(*subject.Env)) subjects.Subject {
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		adapt(&env)
 		return open(env)
 	}
-	return subject
+	return tested
 }
 
 func plainLive(p plain) subjects.Subject {
@@ -56,11 +57,11 @@ func campaignLiveWithTTL(t *testing.T, subject subjects.Subject, faults string, 
 
 // slowStart is a lock whose first acquire takes longer than a whole run of campaignLive.
 type slowStart struct {
-	subjects.Locker
+	subject.Locker
 	ready time.Time
 }
 
-func (l slowStart) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l slowStart) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	_ = lock.SystemRuntime{}.Sleep(ctx, time.Until(l.ready))
 	return l.Locker.Acquire(ctx, name, o)
 }
@@ -69,7 +70,7 @@ func TestPrologueFindsBugsInEverySeed(t *testing.T) {
 	const seeds = 3
 	endless := plainLive(plain{endless: true})
 	late := endless
-	late.New = func(env subjects.Env) (subjects.Locker, error) {
+	late.New = func(env subject.Env) (subject.Locker, error) {
 		l, err := endless.New(env)
 		return slowStart{l, time.Now().Add(2 * time.Second)}, err
 	}
@@ -80,7 +81,7 @@ func TestPrologueFindsBugsInEverySeed(t *testing.T) {
 	}{
 		"correct":                 {plainLive(plain{}), "lose-request", 0},
 		"renews":                  {endless, "none", 0},
-		"never renews":            {adapted(endless, func(env *subjects.Env) { env.Settings.RenewEvery = time.Hour }), "none", seeds},
+		"never renews":            {adapted(endless, func(env *subject.Env) { env.Settings.RenewEvery = time.Hour }), "none", seeds},
 		"ignores failed renewals": {endless, "lose-request", seeds},
 		"and starts slowly":       {late, "lose-request", seeds},
 	} {
@@ -99,11 +100,11 @@ func TestPrologueFindsBugsInEverySeed(t *testing.T) {
 
 // unconditional is a lock whose release removes the record, whoever owns it.
 type unconditional struct {
-	subjects.Locker
-	env subjects.Env
+	subject.Locker
+	env subject.Env
 }
 
-func (l unconditional) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l unconditional) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	lease, err := l.Locker.Acquire(ctx, name, o)
 	if err != nil {
 		return nil, err
@@ -121,9 +122,9 @@ func (l unconditional) Acquire(ctx context.Context, name string, o subjects.Opti
 }
 
 // noticeless is a lock that never tells a holder of its loss.
-type noticeless struct{ subjects.Locker }
+type noticeless struct{ subject.Locker }
 
-func (l noticeless) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l noticeless) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	lease, err := l.Locker.Acquire(ctx, name, o)
 	if err != nil {
 		return nil, err
@@ -132,7 +133,7 @@ func (l noticeless) Acquire(ctx context.Context, name string, o subjects.Options
 }
 
 type changedLease struct {
-	subjects.Lease
+	subject.Lease
 	lost    context.Context
 	release func(context.Context) error
 }
@@ -141,23 +142,23 @@ func (l *changedLease) Lost() context.Context             { return l.lost }
 func (l *changedLease) Release(ctx context.Context) error { return l.release(ctx) }
 
 // wrapped returns subject with each client's lock passed through wrap.
-func wrapped(subject subjects.Subject, wrap func(subjects.Locker, subjects.Env) subjects.Locker) subjects.Subject {
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+func wrapped(tested subjects.Subject, wrap func(subject.Locker, subject.Env) subject.Locker) subjects.Subject {
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		l, err := open(env)
 		return wrap(l, env), err
 	}
-	return subject
+	return tested
 }
 
 func TestPrologueReleasesLate(t *testing.T) {
 	seeds := slow.Size(1, 3)
 	correct := plainLive(plain{})
-	correct.Promises = func(subjects.Settings) history.Promises { return history.Promises{LossNotice: true} }
+	correct.Promises = func(subject.Settings) history.Promises { return history.Promises{LossNotice: true} }
 	for broken, subject := range map[string]subjects.Subject{
 		"":                      correct,
-		verdict.MutualExclusion: wrapped(correct, func(l subjects.Locker, env subjects.Env) subjects.Locker { return unconditional{l, env} }),
-		verdict.LossNotice:      wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return noticeless{l} }),
+		verdict.MutualExclusion: wrapped(correct, func(l subject.Locker, env subject.Env) subject.Locker { return unconditional{l, env} }),
+		verdict.LossNotice:      wrapped(correct, func(l subject.Locker, _ subject.Env) subject.Locker { return noticeless{l} }),
 	} {
 		s, err := campaignLiveWithTTL(t, subject, "lose-request", seeds, time.Second)
 		switch {
@@ -172,9 +173,9 @@ func TestPrologueReleasesLate(t *testing.T) {
 }
 
 // leaking is a lock whose release reports success, but leaves the lease to expire.
-type leaking struct{ subjects.Locker }
+type leaking struct{ subject.Locker }
 
-func (l leaking) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l leaking) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	o.NoRenewal = true
 	lease, err := l.Locker.Acquire(ctx, name, o)
 	if err != nil {
@@ -186,12 +187,12 @@ func (l leaking) Acquire(ctx context.Context, name string, o subjects.Options) (
 func TestPrologueTriesReleasedLock(t *testing.T) {
 	const seeds = 3
 	correct := plainLive(plain{})
-	correct.Promises = func(subjects.Settings) history.Promises {
+	correct.Promises = func(subject.Settings) history.Promises {
 		return history.Promises{GrantsFree: true, Release: history.ReleaseProvesGone}
 	}
 	for failed, subject := range map[int]subjects.Subject{
 		0:     correct,
-		seeds: wrapped(correct, func(l subjects.Locker, _ subjects.Env) subjects.Locker { return leaking{l} }),
+		seeds: wrapped(correct, func(l subject.Locker, _ subject.Env) subject.Locker { return leaking{l} }),
 	} {
 		s, err := campaignLive(t, subject, "none", seeds)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A lock passes if it keeps its own promises, even if they differ from the reference lock's. It fails
@@ -111,9 +112,9 @@ func TestPromisesDecideVerdict(t *testing.T) {
 // A lock that promises only fencing may have overlapping holders, as long as its tokens increase.
 func TestPromisesFencedOnlyAllowsOverlap(t *testing.T) {
 	base := fixture.Default(t, "early-takeover", "pause")
-	subject := fixture.Subject(t, base)
-	subject.Promises = func(subjects.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
-	s := campaign(t, search.Campaign{Subject: subject, Base: base, First: 1, Seeds: 20, Workers: 2})
+	tested := fixture.Subject(t, base)
+	tested.Promises = func(subject.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	s := campaign(t, search.Campaign{Subject: tested, Base: base, First: 1, Seeds: 20, Workers: 2})
 	overlap := property(t, s, verdict.MutualExclusion)
 	if s.Failed > 0 || overlap.Verdict != verdict.Violation || !overlap.Informational {
 		t.Errorf("%d of %d runs failed; mutual exclusion is %s", s.Failed, s.Seeds, overlap.Verdict)
@@ -153,13 +154,13 @@ type plainRecord struct {
 
 // subject returns the lock as a subject with the given promises.
 func (p plain) subject(promised history.Promises) subjects.Subject {
-	return subjects.Subject{
+	return subjects.Subject{Spec: subject.Spec{
 		Name: "plain", Raw: true, Preemptible: true, Contract: history.Contract{Lease: history.Renewed},
-		Promises: func(subjects.Settings) history.Promises { return promised },
-		New: func(env subjects.Env) (subjects.Locker, error) {
+		Promises: func(subject.Settings) history.Promises { return promised },
+		New: func(env subject.Env) (subject.Locker, error) {
 			return &plainLocker{plain: p, env: env, boot: env.Runtime.Uint64(), seen: map[string]seenRecord{}}, nil
 		},
-	}
+	}}
 }
 
 type seenRecord struct {
@@ -169,7 +170,7 @@ type seenRecord struct {
 
 type plainLocker struct {
 	plain
-	env  subjects.Env
+	env  subject.Env
 	boot uint64
 
 	mu       sync.Mutex
@@ -246,8 +247,8 @@ func (p *plainLocker) takeover(seenAt time.Duration) time.Duration {
 	return ttl + ttl*time.Duration(p.env.Settings.MaxClockDriftPPM)/1e6 + time.Microsecond
 }
 
-// Acquire implements subjects.Locker.
-func (p *plainLocker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+// Acquire implements subject.Locker.
+func (p *plainLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	id := p.id()
 	open := time.Duration(-1) // when the first write in doubt was sent
 	for ctx.Err() == nil {
@@ -302,7 +303,7 @@ func (p *plainLocker) takeable(name string, r plainRecord, rev lock.Revision, id
 	return now >= p.seen[name].at+p.takeover(p.seen[name].at)
 }
 
-func (p *plainLocker) granted(name string, r plainRecord, rev lock.Revision, sent time.Duration, o subjects.Options) *plainLease {
+func (p *plainLocker) granted(name string, r plainRecord, rev lock.Revision, sent time.Duration, o subject.Options) *plainLease {
 	l := &plainLease{p: p, name: name, r: r, rev: rev, end: sent + p.lease()}
 	l.lost, l.lose = context.WithCancelCause(context.Background())
 	l.work, l.stop = context.WithCancel(context.Background())
@@ -414,7 +415,7 @@ func (p *plainLocker) write(ctx context.Context, name string, old lock.Revision,
 	return p.env.Store.Put(ctx, name, b)
 }
 
-// Release implements subjects.Lease.
+// Release implements subject.Lease.
 func (l *plainLease) Release(ctx context.Context) error {
 	p := l.p
 	l.stop()

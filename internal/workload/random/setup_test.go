@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func wantSetupError(t *testing.T, err error, cause string) {
@@ -58,7 +59,7 @@ func TestSetupErrorInShards(t *testing.T) {
 func TestSetupBypassedProxy(t *testing.T) {
 	slow.Test(t)
 	address := startLockServer(t)
-	always := func(env *subjects.Env) {
+	always := func(env *subject.Env) {
 		env.Server.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
@@ -67,7 +68,7 @@ func TestSetupBypassedProxy(t *testing.T) {
 			return conn, err
 		}
 	}
-	afterDiscovery := func(env *subjects.Env) {
+	afterDiscovery := func(env *subject.Env) {
 		var once sync.Once
 		proxy := env.Server.Dial
 		always(env)
@@ -79,12 +80,12 @@ func TestSetupBypassedProxy(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		adapt  func(*subjects.Env)
+		adapt  func(*subject.Env)
 		faults string
 		hold   time.Duration // below half the ttl there is no prologue
 		want   error
 	}{
-		"through the proxy":  {func(*subjects.Env) {}, "partition", time.Second, nil},
+		"through the proxy":  {func(*subject.Env) {}, "partition", time.Second, nil},
 		"after discovery":    {afterDiscovery, "partition", time.Second, executor.ErrSetup},
 		"without a prologue": {always, "partition", time.Millisecond, executor.ErrSetup},
 		"no network fault":   {always, "crash", time.Millisecond, nil},
@@ -123,11 +124,11 @@ func TestSetupCheckKeepsViolations(t *testing.T) {
 
 type nopObserver struct{}
 
-func (nopObserver) RenewInvoked(subjects.Lease)               {}
-func (nopObserver) RenewReturned(subjects.Lease, error, bool) {}
+func (nopObserver) RenewInvoked(subject.Lease)               {}
+func (nopObserver) RenewReturned(subject.Lease, error, bool) {}
 
 func TestSetupUnreportedRenewals(t *testing.T) {
-	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subjects.Env) { env.Observe = nopObserver{} })
+	subject := adapted(plain{}.subject(history.Promises{RenewEvery: 4 * time.Second}), func(env *subject.Env) { env.Observe = nopObserver{} })
 	_, err := random.Run(t.Context(), subject, fixture.Default(t, subject.Name, "none"))
 	wantSetupError(t, err, "reported no renewal")
 }
@@ -140,9 +141,9 @@ func (refusingStore) CompareAndSwap(context.Context, string, lock.Revision, []by
 }
 
 func TestSetupErrorsLive(t *testing.T) {
-	for cause, adapt := range map[string]func(*subjects.Env){
-		"cannot acquire the lock without faults": func(env *subjects.Env) { env.Store = subjects.CASOnly(refusingStore{env.Store}) },
-		"does not follow the ttl":                func(env *subjects.Env) { env.Settings.TTL = time.Second },
+	for cause, adapt := range map[string]func(*subject.Env){
+		"cannot acquire the lock without faults": func(env *subject.Env) { env.Store = subjects.CASOnly(refusingStore{env.Store}) },
+		"does not follow the ttl":                func(env *subject.Env) { env.Settings.TTL = time.Second },
 	} {
 		_, err := campaignLive(t, adapted(plainLive(plain{}), adapt), "lose-request", 1)
 		wantSetupError(t, err, cause)

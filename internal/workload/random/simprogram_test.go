@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -16,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -57,18 +59,18 @@ func (e expiring) campaign(t *testing.T, faults string, seeds int) (*search.Summ
 func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Campaign {
 	t.Helper()
 	var key expiringKey
-	subject := subjects.Subject{
+	subject := subjects.Subject{Spec: subject.Spec{
 		Name: "expiring", Contract: history.Contract{Lease: history.Fixed},
-		Promises: func(subjects.Settings) history.Promises { return e.promises },
-		New: func(env subjects.Env) (subjects.Locker, error) {
-			n := env.Node.(*sim.Node)
+		Promises: func(subject.Settings) history.Promises { return e.promises },
+		New: func(env subject.Env) (subject.Locker, error) {
+			n := env.Observe.(*call.Client).Node()
 			if key.world != n.World() {
 				key = expiringKey{world: n.World()}
 			}
 			env.Monotonic = n.Local
 			return program.Start(env, &expiringClient{expiring: e, node: n, key: &key, settings: env.Settings}, nil).Locker(), nil
 		},
-	}
+	}}
 	// The harness must treat the lock as it does a program, whose requests it cannot see. A subject that
 	// says so from the start is refused by the simulator, so this one says it as a feature of each run.
 	external := subject
@@ -87,7 +89,7 @@ type expiringClient struct {
 	expiring
 	node     *sim.Node
 	key      *expiringKey
-	settings subjects.Settings
+	settings subject.Settings
 	lines    [][]byte
 	wake     context.CancelFunc // of a Receive that waits
 

@@ -9,12 +9,14 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/call"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -24,10 +26,10 @@ func simulateWith(s scenario.Scenario, subject subjects.Subject, preemptEvery in
 	return Runner{}.Run(context.Background(), subject, s)
 }
 
-// lockerFunc adapts a function to subjects.Locker.
-type lockerFunc func(context.Context) (subjects.Lease, error)
+// lockerFunc adapts a function to subject.Locker.
+type lockerFunc func(context.Context) (subject.Lease, error)
 
-func (f lockerFunc) Acquire(ctx context.Context, _ string, _ subjects.Options) (subjects.Lease, error) {
+func (f lockerFunc) Acquire(ctx context.Context, _ string, _ subject.Options) (subject.Lease, error) {
 	return f(ctx)
 }
 
@@ -36,22 +38,22 @@ func TestSubjectFailureIsError(t *testing.T) {
 	outside := make(chan struct{})
 	t.Cleanup(func() { close(outside) })
 	for name, c := range map[string]struct {
-		make func(subjects.Env) (subjects.Locker, error)
+		make func(subject.Env) (subject.Locker, error)
 		want error
 	}{
-		"refuses its settings": {func(subjects.Env) (subjects.Locker, error) { return nil, cause }, cause},
-		"panics in New":        {func(subjects.Env) (subjects.Locker, error) { panic(cause) }, cause},
-		"panics in Acquire": {func(subjects.Env) (subjects.Locker, error) {
-			return lockerFunc(func(context.Context) (subjects.Lease, error) { panic(cause) }), nil
+		"refuses its settings": {func(subject.Env) (subject.Locker, error) { return nil, cause }, cause},
+		"panics in New":        {func(subject.Env) (subject.Locker, error) { panic(cause) }, cause},
+		"panics in Acquire": {func(subject.Env) (subject.Locker, error) {
+			return lockerFunc(func(context.Context) (subject.Lease, error) { panic(cause) }), nil
 		}, cause},
-		"panics in a task": {func(e subjects.Env) (subjects.Locker, error) {
-			return lockerFunc(func(ctx context.Context) (subjects.Lease, error) {
+		"panics in a task": {func(e subject.Env) (subject.Locker, error) {
+			return lockerFunc(func(ctx context.Context) (subject.Lease, error) {
 				e.Runtime.Go(func() { panic(cause) })
 				return nil, e.Runtime.Sleep(ctx, time.Second)
 			}), nil
 		}, cause},
-		"blocks outside of the world": {func(subjects.Env) (subjects.Locker, error) {
-			return lockerFunc(func(context.Context) (subjects.Lease, error) {
+		"blocks outside of the world": {func(subject.Env) (subject.Locker, error) {
+			return lockerFunc(func(context.Context) (subject.Lease, error) {
 				<-outside
 				return nil, cause
 			}), nil
@@ -64,7 +66,7 @@ func TestSubjectFailureIsError(t *testing.T) {
 			if c.want == sim.ErrStuck {
 				runner.StuckAfter = 50 * time.Millisecond
 			}
-			r, err := runner.Run(t.Context(), subjects.Subject{Name: s.Subject, New: c.make}, s)
+			r, err := runner.Run(t.Context(), subjects.Subject{Spec: subject.Spec{Name: s.Subject, New: c.make}}, s)
 			if err == nil && r.Stuck != "" {
 				err = sim.ErrStuck
 			}
@@ -79,12 +81,12 @@ func TestIndefiniteAcquireEndsProcess(t *testing.T) {
 	refusal := errors.New("unknown outcome")
 	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
-	r, err := simulateWith(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
-		return lockerFunc(func(ctx context.Context) (subjects.Lease, error) {
+	r, err := simulateWith(s, subjects.Subject{Spec: subject.Spec{New: func(e subject.Env) (subject.Locker, error) {
+		return lockerFunc(func(ctx context.Context) (subject.Lease, error) {
 			_ = e.Runtime.Sleep(ctx, time.Second)
 			return nil, refusal
 		}), nil
-	}}, 0)
+	}}}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +111,7 @@ func TestIndefiniteAcquireEndsProcess(t *testing.T) {
 // clockedLease reads the clock in ValidUntil, where a task can be preempted and then paused.
 type clockedLease struct {
 	until time.Duration
-	env   subjects.Env
+	env   subject.Env
 }
 
 func (l *clockedLease) Token() uint64                 { return 1 }
@@ -124,11 +126,11 @@ func (l *clockedLease) ValidUntil() (time.Duration, bool) {
 func TestExpiryIsRecordedWhileHolderIsPreempted(t *testing.T) {
 	s := fixture.Short(t, reference.Name, "none")
 	s.Clients = 1
-	r, err := simulateWith(s, subjects.Subject{New: func(e subjects.Env) (subjects.Locker, error) {
-		return lockerFunc(func(context.Context) (subjects.Lease, error) {
-			return &clockedLease{e.Node.Local() + 1, e}, nil
+	r, err := simulateWith(s, subjects.Subject{Spec: subject.Spec{New: func(e subject.Env) (subject.Locker, error) {
+		return lockerFunc(func(context.Context) (subject.Lease, error) {
+			return &clockedLease{e.Observe.(*call.Client).Node().Local() + 1, e}, nil
 		}), nil
-	}}, 1)
+	}}}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,12 +150,12 @@ func TestExpiryIsRecordedWhileHolderIsPreempted(t *testing.T) {
 // This error used to be swallowed, and the run never ended.
 func TestSubjectRestartFailureEndsRun(t *testing.T) {
 	refused := errors.New("not twice")
-	subject, err := registry.Find(reference.Name)
+	tested, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open, made := subject.New, 0
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	open, made := tested.New, 0
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		if made++; made > 3 {
 			return nil, refused
 		}
@@ -161,7 +163,7 @@ func TestSubjectRestartFailureEndsRun(t *testing.T) {
 	}
 	s := scenario.Scenario{Clients: 3}.WithDefaults()
 	s.Plan = fault.Plan{{Effect: fault.Crash, Trigger: fault.Trigger{Start: time.Second}}}
-	if _, err := simulateWith(s, subject, 0); !errors.Is(err, refused) {
+	if _, err := simulateWith(s, tested, 0); !errors.Is(err, refused) {
 		t.Errorf("the run ended with %v, want %v", err, refused)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // A generator has the state that all clients of one random run share. It embeds the driver of the
@@ -138,7 +139,7 @@ func (w *worker) loop() {
 // solitaryTurn is the turn of a client with the behavior Solitary. The client acquires the lock that
 // matches its own index, and holds it for several ttls or until the lease is lost.
 func (w *worker) solitaryTurn() {
-	if g := w.acquire(w.client.Env().Client%len(w.locks), subjects.Options{Try: w.client.Role().TryOnly}); g != nil {
+	if g := w.acquire(w.client.Env().Client%len(w.locks), subject.Options{Try: w.client.Role().TryOnly}); g != nil {
 		_ = w.rt.Sleep(g.Lease().Lost(), 2*w.ttl+w.duration("hold", 4*w.ttl))
 		w.release(g)
 	}
@@ -162,7 +163,7 @@ func (w *worker) pace() time.Duration {
 func (w *worker) hastyTurn() {
 	i := w.anyLock()
 	step := w.duration("hasty", w.pace())
-	o := subjects.Options{Try: w.client.Role().TryOnly, Shared: w.kind.Reader}
+	o := subject.Options{Try: w.client.Role().TryOnly, Shared: w.kind.Reader}
 	switch {
 	case w.kind.Behavior == scenario.CrashLooping:
 		w.rt.Go(func() {
@@ -192,7 +193,7 @@ func (w *worker) turn() {
 	if w.chance("inspect", w.workload.Inspect) {
 		w.do(call.Invocation{Op: history.OpInspect, Lock: w.locks[i]})
 	}
-	o := subjects.Options{
+	o := subject.Options{
 		Try:       w.chance("try", w.workload.Try) || w.client.Role().TryOnly,
 		NoRenewal: w.promises.RenewalOff && w.chance("abandon", w.workload.Abandon),
 		Shared:    w.kind.Reader || w.scenario.Readers && w.coin("shared"),
@@ -202,8 +203,8 @@ func (w *worker) turn() {
 	}
 	// If the lock has a Do method, which acquires, runs a function and releases, some of the turns
 	// without options use that method.
-	_, hasDo := w.client.Locker().(subjects.Doer)
-	if o == (subjects.Options{}) && w.chance("do", w.workload.Do) && hasDo {
+	_, hasDo := w.client.Locker().(subject.Doer)
+	if o == (subject.Options{}) && w.chance("do", w.workload.Do) && hasDo {
 		s := w.acquireInvocation(i, o)
 		s.Body = func(g *call.Grant) { w.hold(g, i, w.duration("hold", w.workload.HoldMax.D())) }
 		w.do(s)
@@ -214,7 +215,7 @@ func (w *worker) turn() {
 
 // use holds lock i, which was granted as g with the options o, and then ends the grant: by a
 // release, a downgrade or a crash, or by abandoning the lease after it has expired.
-func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
+func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
 		hold += w.workload.HoldMax.D()
@@ -231,7 +232,7 @@ func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 		hold = 3 * w.ttl / 2 // long enough for the lease to expire
 	}
 	w.hold(g, i, hold)
-	_, downgrades := g.Lease().(subjects.Downgrader)
+	_, downgrades := g.Lease().(subject.Downgrader)
 	switch {
 	case o.NoRenewal && w.coin("leave") && w.ended(g):
 		w.abandon(g)
@@ -244,7 +245,7 @@ func (w *worker) use(g *call.Grant, i int, o subjects.Options) {
 
 // acquireInvocation returns the invocation that acquires lock i with the options o. A blocking acquire without
 // a wait limit is sometimes given a random limit.
-func (w *worker) acquireInvocation(i int, o subjects.Options) call.Invocation {
+func (w *worker) acquireInvocation(i int, o subject.Options) call.Invocation {
 	if !o.Try && o.WaitLimit == 0 && w.chance("wait-limit", w.workload.WaitLimit) {
 		o.WaitLimit = w.duration("wait-limit/after", 2*w.ttl)
 	}
@@ -253,7 +254,7 @@ func (w *worker) acquireInvocation(i int, o subjects.Options) call.Invocation {
 
 // acquire acquires lock i with the options o, and returns the grant, or nil if the lock was not
 // granted. It sometimes arranges for a blocking acquire to be canceled after a while.
-func (w *worker) acquire(i int, o subjects.Options) *call.Grant {
+func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 	s := w.acquireInvocation(i, o)
 	switch {
 	case s.WaitLimit > 0 && w.kind.Behavior == scenario.Impatient && w.coin("cancel"):
@@ -290,7 +291,7 @@ func (w *worker) close() {
 
 // downgrade turns g, a writer's grant of lock i, into a reader's grant. It then holds the lock as a
 // reader for a while, and releases it.
-func (w *worker) downgrade(g *call.Grant, i int, o subjects.Options) {
+func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	reader, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpDowngrade, Grant: g, Options: o})
 	if reader != nil {
 		w.hold(reader, i, w.duration("hold", w.workload.HoldMax.D()))
@@ -377,7 +378,7 @@ func (w *worker) useResource(g *call.Grant) {
 // mayAsk sometimes asks the lease of g how long it is still valid, if the lease can tell. The
 // answer is recorded for the checker.
 func (w *worker) mayAsk(g *call.Grant) {
-	if _, ok := g.Lease().(subjects.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
+	if _, ok := g.Lease().(subject.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
 		w.do(call.Invocation{Op: history.OpAsk, Grant: g})
 	}
 }
@@ -387,9 +388,9 @@ func (w *worker) mayAsk(g *call.Grant) {
 // has a wait limit.
 func (w *worker) holdAnother(held int) {
 	i := held + 1 + int(w.client.Choose("another/lock", uint64(len(w.locks)-held-1)))
-	o := subjects.Options{Try: true}
+	o := subject.Options{Try: true}
 	if !w.client.Role().TryOnly {
-		o = subjects.Options{WaitLimit: w.duration("another/wait", w.ttl)}
+		o = subject.Options{WaitLimit: w.duration("another/wait", w.ttl)}
 	}
 	if g := w.acquire(i, o); g != nil {
 		w.hold(g, i, w.duration("another/hold", w.ttl/2))

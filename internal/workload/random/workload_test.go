@@ -13,11 +13,11 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // What the workload can do, it does.
@@ -110,7 +110,7 @@ func TestWorkloadOmittedFieldsAreOff(t *testing.T) {
 
 // ownTTL makes a contender use its own ttl instead of the one in the record.
 type ownTTL struct {
-	subjects.RawStore
+	subject.RawStore
 	ttl time.Duration
 }
 
@@ -131,12 +131,12 @@ func (s ownTTL) Get(ctx context.Context, key string) (lock.Record, error) {
 
 // A contender that ignores the holder's ttl is caught only if the clients' settings differ.
 func TestWorkloadSpreadCatchesIgnoredTTL(t *testing.T) {
-	subject, err := registry.Find(reference.Name)
+	tested, err := registry.Find(reference.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := subject.New
-	subject.New = func(env subjects.Env) (subjects.Locker, error) {
+	open := tested.New
+	tested.New = func(env subject.Env) (subject.Locker, error) {
 		env.Store = ownTTL{env.Store, env.Settings.TTL}
 		return open(env)
 	}
@@ -147,7 +147,7 @@ func TestWorkloadSpreadCatchesIgnoredTTL(t *testing.T) {
 		if want == verdict.Violation {
 			seeds = max(seeds, 30) // not every seed shows it, and the campaign stops at the first that does
 		}
-		s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: seeds, Subject: subject, StopAfter: 1})
+		s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: seeds, Subject: tested, StopAfter: 1})
 		if p := property(t, s, verdict.MutualExclusion); p.Verdict != want {
 			t.Errorf("spread %d: %s: %s, want %s", spread, p.Verdict, p.Detail, want)
 		}

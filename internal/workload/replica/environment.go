@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // placeholder matches a placeholder such as {url}. It also matches a shell variable such as ${url},
@@ -57,9 +58,9 @@ type environment struct {
 type site struct {
 	app      *subjects.Application
 	scenario scenario.Scenario
-	direct   subjects.Server // how to reach the server without any proxy
-	lock     string          // the value of {lock}: a random name for this probe's lock
-	dir      string          // the probe's temporary directory
+	direct   subject.Server // how to reach the server without any proxy
+	lock     string         // the value of {lock}: a random name for this probe's lock
+	dir      string         // the probe's temporary directory
 }
 
 // ForAnyProbe returns the regular expression pattern with this probe's values of {lock} and
@@ -72,7 +73,7 @@ func (g *Group) ForAnyProbe(pattern string) string {
 // newEnvironment returns the environment of a command that reaches the server at the addresses in
 // via. name, such as "replica-0" or "load", is the value of {name}. newEnvironment also creates the
 // command's own directory, {dir}, and writes a kubeconfig file there.
-func (s *site) newEnvironment(name string, via subjects.Server) (*environment, error) {
+func (s *site) newEnvironment(name string, via subject.Server) (*environment, error) {
 	addresses := via.Addresses
 	access := via.Credentials
 	dir := filepath.Join(s.dir, name)

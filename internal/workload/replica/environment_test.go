@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // environmentOf returns the variables that a replica of a gets on a backend. The
@@ -32,7 +33,7 @@ func environmentOf(t *testing.T, backendName string, a subjects.Application) map
 	t.Setenv("SAME_URL", server.Name)
 	t.Setenv("ALIAS_URL", strings.Replace(server.Name, "127.0.0.1", "localhost", 1))
 	kind := backend.Kind{Name: backendName, Open: server.Open}
-	subject := subjects.Subject{Name: scenario.ApplicationPrefix + "test", Application: &a}
+	subject := subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a}
 	_, err = explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, explore.Config{Backends: []backend.Kind{kind}})
 	if err == nil || !strings.Contains(err.Error(), "collide on a port") { // which ends the run at once
 		t.Fatalf("got %v", err)

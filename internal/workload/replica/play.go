@@ -23,6 +23,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Hooks are the parts of a probe that depend on the kind of application. A workload supplies them to
@@ -82,7 +83,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	g.dir = dir.Path()
 	lab := &executor.Lab{Backends: backends}
 	err = lab.Run(ctx, executor.RunSpec{
-		Subject:  subjects.Subject{Name: s.Subject, Application: g.app, RealServer: true},
+		Subject:  subjects.Subject{Spec: subject.Spec{Name: s.Subject, RealServer: true}, Application: g.app},
 		Scenario: s,
 		Fault:    s.Probe.Fault,
 		Boot:     g.boot,

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Kubernetes is the name of the Kubernetes backend.
@@ -138,7 +138,7 @@ const (
 // If the server uses TLS, the file refers to caFile for the root certificates, and the caller must
 // write caFile. The certificates are not included in the kubeconfig file, because some clients cannot
 // read them there, and client-go rejects a file that has both forms.
-func kubeconfig(backendName, address, namespace, caFile string, access subjects.Credentials) []byte {
+func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}
 	switch {

@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func TestKubeconfigNamesFileOfCA(t *testing.T) {
-	var via subjects.Server
-	if err := json.Unmarshal([]byte(`{"roots": "the roots"}`), &via.PEM); err != nil {
-		t.Fatal(err)
-	}
+	var via subject.Server
+	via.PEM = &subject.PEM{Roots: "the roots"}
 	e, err := (&site{app: new(subjects.Application), dir: t.TempDir()}).newEnvironment("replica-0", via)
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // Run serves the subject protocol for the clients of l until standard input ends, and exits.
@@ -47,7 +47,7 @@ func serve[L any](l libraries.Library, module string, newAdapter func() lockproo
 func validating[L any](l libraries.Library, a lockproof.Adapter[L]) lockproof.Adapter[L] {
 	if connect := a.Connect; l.ValidateSettings != nil {
 		a.Connect = func(env lockproof.Env) error {
-			if err := l.ValidateSettings(subjects.Settings(env.Settings)); err != nil {
+			if err := l.ValidateSettings(subject.Settings(env.Settings)); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1) // the kit would retry
 			}

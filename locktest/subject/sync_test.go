@@ -1,4 +1,4 @@
-package subjects_test
+package subject_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -29,7 +29,7 @@ func newNode(t *testing.T) (n *sim.Node, run func()) {
 func TestMutexIsFIFO(t *testing.T) {
 	n, run := newNode(t)
 	rt := n.Runtime()
-	m := subjects.NewMutex(rt)
+	m := subject.NewMutex(rt)
 	var order []int
 	inside := 0
 	for i := range 5 {
@@ -56,7 +56,7 @@ func TestMutexIsFIFO(t *testing.T) {
 func TestMutexLockCanceled(t *testing.T) {
 	n, run := newNode(t)
 	rt := n.Runtime()
-	m := subjects.NewMutex(rt)
+	m := subject.NewMutex(rt)
 	why := errors.New("why")
 	done := 0
 	n.Go(func() {
@@ -89,7 +89,7 @@ func TestTickerDropsMissedTicks(t *testing.T) {
 	var ticks []string
 	n.Go(func() {
 		began := rt.Now()
-		ticker := subjects.NewTicker(rt, time.Second)
+		ticker := subject.NewTicker(rt, time.Second)
 		for _, work := range []time.Duration{300 * time.Millisecond, 0, 2500 * time.Millisecond, 0, 0} {
 			if err := ticker.Wait(t.Context()); err != nil {
 				t.Error(err)

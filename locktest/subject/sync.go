@@ -1,4 +1,4 @@
-package subjects
+package subject
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// Mutex is a FIFO mutex for the tasks of one client. Unlike a sync.Mutex, which would block the
+// Mutex is a FIFO mutex for the goroutines of one client. Unlike a sync.Mutex, which would block the
 // simulator, it may be held across Sleep or a request to the store, for example to keep a release
 // from overtaking a renewal.
 type Mutex struct {
@@ -20,7 +20,7 @@ type Mutex struct {
 	waiters []*waiter // FIFO
 }
 
-// waiter is a task blocked in Lock.
+// waiter is a goroutine blocked in Lock.
 type waiter struct {
 	granted bool
 	wake    context.CancelFunc
@@ -59,7 +59,7 @@ func (m *Mutex) Lock(ctx context.Context) error {
 	}
 }
 
-// Unlock unlocks m, or hands it to the task that has waited longest.
+// Unlock unlocks m, or hands it to the goroutine that has waited longest.
 func (m *Mutex) Unlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,7 +74,7 @@ func (m *Mutex) Unlock() {
 }
 
 // Ticker ticks at regular intervals on the clock of a Runtime, for example to renew a
-// lease. It is for use by a single task, and need not be stopped.
+// lease. It is for use by a single goroutine, and need not be stopped.
 type Ticker struct {
 	rt    lock.Runtime
 	every time.Duration
@@ -104,7 +104,7 @@ func (t *Ticker) Wait(ctx context.Context) error {
 // needs a timeout, because a call whose request or reply is lost blocks until its context is done.
 // context.WithTimeout does not work in the simulator, since it uses the system clock.
 //
-// The caller must call stop, which waits for the timer task to exit.
+// The caller must call stop, which waits for the timer goroutine to exit.
 func WithTimeout(ctx context.Context, rt lock.Runtime, d time.Duration) (limited context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	join := rt.Go(func() {
