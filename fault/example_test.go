@@ -19,7 +19,6 @@ func ExampleParse() {
 		return
 	}
 	fmt.Print(plan)
-	fmt.Println(fault.Validate(plan, fault.Limits{Clients: 1, End: time.Minute}))
 
 	_, err = fault.Parse("12.5s +11s pause c0\n20s +4s latency c1")
 	fmt.Println(err)
@@ -27,66 +26,20 @@ func ExampleParse() {
 	// 0s +1m0s clock-rate c1 +50000ppm
 	// 12.5s +11s pause c0
 	// 31s clock-jump c0 -1h0m0s
-	// fault 1 (0s +1m0s clock-rate c1 +50000ppm): Target: c1 does not exist; the number of clients is 1
 	// line 2: fault "20s +4s latency c1": Amount: 0s is invalid; latency takes 1ns to 24h0m0s
 }
 
-func ExampleParseEffects() {
-	kinds, err := fault.ParseEffects("process,clock-jump", fault.Effects())
-	fmt.Println(kinds, err)
-	// Output:
-	// [clock-jump pause suspend crash] <nil>
-}
-
-// lcg is a minimal Chooser. Real runs use sim.Random.
-type lcg map[string]uint64
-
-func (m lcg) Choose(stream string, n uint64) uint64 {
-	state := m[stream] + uint64(len(stream))
-	state = state*6364136223846793005 + 1442695040888963407
-	m[stream] = state
-	return (state >> 33) % n
-}
-
-func ExampleGenerate() {
-	plan := fault.Generate(lcg{}, fault.GenerateConfig{
-		Effects:          []fault.Effect{fault.ClockRate, fault.Pause, fault.LoseReply},
-		Clients:          3,
-		Until:            time.Minute,
-		TTL:              10 * time.Second,
-		MaxClockDriftPPM: 1000,
-	})
-	fmt.Print(plan)
-	// Output:
-	// 0s +1m0s clock-rate c0 -662ppm
-	// 0s +1m0s clock-rate c2 +1000ppm
-	// 0s +1m0s lose-reply c1 20%
-	// 22.91s +1.825s lose-reply c0 writes 75%
-}
-
-func ExampleShrink() {
-	plan, err := fault.Parse(`
-		3.141s  +27.182s latency c1 1.414s
-		7.123s  +17.312s pause c0
-		9.876s  +11.111s lose-reply c2 31.7%
-		44.444s +5.555s  crash c1
-	`)
-	if err != nil {
-		fmt.Println(err)
-		return
+// A fault can wait for a request. This one loses the reply to the second write that client 0 sends
+// after five seconds, so the client cannot know whether that write was applied.
+func ExampleFault() {
+	f := fault.Fault{
+		Effect:  fault.LoseReply,
+		Target:  0,
+		Trigger: fault.Trigger{Start: 5 * time.Second, Class: fault.Writes, Nth: 2},
 	}
-	// A run that fails when c0 is paused for longer than a lease of 10 s while c2's replies get
-	// lost.
-	stillFails := func(p fault.Plan) bool {
-		paused, lost := false, false
-		for _, f := range p {
-			paused = paused || f.Effect == fault.Pause && f.Duration > 10*time.Second
-			lost = lost || f.Effect == fault.LoseReply
-		}
-		return paused && lost
-	}
-	fmt.Print(fault.Shrink(plan, 1000, stillFails))
+	fmt.Println(f)
+	fmt.Println(f.Validate(), f.FiresAt())
 	// Output:
-	// 0s +1ms lose-reply c2 100%
-	// 0s +10.5s pause c0
+	// 5s lose-reply c0 writes nth=2
+	// <nil> applied
 }

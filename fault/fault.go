@@ -1,8 +1,9 @@
 package fault
 
 import (
-	"errors"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Fault is one effect on one target, and what triggers it. Its times are true time, regardless of any clock in the run.
@@ -13,7 +14,7 @@ type Fault struct {
 	Trigger
 	// Duration is how long a fault of a Plan lasts. One that a script injects has none: the script ends it.
 	Duration time.Duration
-	// Amount is the size of the effect, in its Info.Unit.
+	// Amount is the size of the effect, in the unit that the comment of the Effect gives, or 0 if it has no size.
 	Amount int64
 }
 
@@ -25,10 +26,11 @@ const Store = -1
 type Trigger struct {
 	// Start is a time since the start of the run.
 	Start time.Duration
-	// Class and Op, if set, restrict the requests that count. Op is an operation as in wire.Request.
+	// Class and Op, if set, restrict the requests that count. Op is the name of a method of the
+	// store, such as "CompareAndSwap", or of a command in the protocol of a real server.
 	Class Class
 	Op    string
-	// Moment is where in a request an effect with Info.Moments fires. An effect on a message has its own.
+	// Moment is where in a request a Partition, Pause or Crash fires. An effect on a message has its own.
 	Moment Moment
 	// Nth picks one request, counted from 1 in the order of sending.
 	Nth int
@@ -62,13 +64,21 @@ func classes() []Class {
 	return []Class{Reads, Writes, Waits, LockRequests, WorkRequests, ChosenRequests}
 }
 
-// OfApplication reports whether only the script of an application can tell the requests of c.
-func (c Class) OfApplication() bool {
-	return c == LockRequests || c == WorkRequests || c == ChosenRequests
-}
-
 // Has reports whether c includes the requests of other.
 func (c Class) Has(other Class) bool { return c == AllRequests || c == other }
+
+// Moment is a point in the life of a request.
+type Moment string
+
+// The moments.
+const (
+	Before   Moment = "before"   // the process has decided to send the request, but has not
+	Sent     Moment = "sent"     // the request has just left the process
+	Applied  Moment = "applied"  // the store has executed it, but has not replied
+	Answered Moment = "answered" // the reply has arrived, but the process has not seen it
+)
+
+func moments() []Moment { return []Moment{Before, Sent, Applied, Answered} }
 
 // AtRequest reports whether f fires at requests, rather than at its Start.
 func (f Fault) AtRequest() bool { return f.FiresAt() != "" }
@@ -78,65 +88,11 @@ func (f Fault) FiresAt() Moment {
 	if f.Moment != "" {
 		return f.Moment
 	}
-	return Describe(f.Effect).At
+	return Moment(faulttable.Describe(f.Effect).At)
 }
 
 // Repeats reports whether the fault can fire at more than one request.
 func (t Trigger) Repeats() bool { return t.Every || t.Chance != 0 }
 
-// Span says which Durations f can have in a plan.
-func (f Fault) Span() Span {
-	if f.Repeats() {
-		return Lasting
-	}
-	return Describe(f.Effect).Span
-}
-
-// Instant reports whether f is over once it has fired. The wait for a lost message is not, and neither is the harm
-// of a broken contract.
-func (f Fault) Instant() bool {
-	return f.Span() == Instant && !Describe(f.Effect).Blocks && f.Impact() != BreaksContract
-}
-
-// Impact returns what a checker needs to know of f.
-func (f Fault) Impact() Impact { return Describe(f.Effect).Impact }
-
 // End returns when f ends if it fires at its Start.
 func (f Fault) End() time.Duration { return f.Start + f.Duration }
-
-// Forms returns a valid fault, of client 0 or the store, for each usual way to trigger e: at a time, by chance,
-// and at each moment of the first request. Random plans and probes vary these.
-func Forms(e Effect) (forms []Fault) {
-	info := Describe(e)
-	add := func(onStore bool, t Trigger) {
-		f := Fault{Effect: e, Trigger: t}
-		if onStore {
-			f.Target = Store
-		}
-		if info.MinAmount != 0 {
-			f.Amount = 1
-		}
-		forms = append(forms, f)
-	}
-	if !info.OnMessage() {
-		add(info.OnStore(), Trigger{})
-	}
-	if info.byChance {
-		add(info.Answers, Trigger{Chance: certain})
-	}
-	if info.byNth {
-		add(false, Trigger{Nth: 1})
-	}
-	for _, m := range info.Moments {
-		add(false, Trigger{Moment: m, Nth: 1})
-	}
-	return forms
-}
-
-// UnsupportedError is the reason why a world cannot inject a fault.
-type UnsupportedError string
-
-func (u UnsupportedError) Error() string { return string(u) }
-
-// Unwrap returns errors.ErrUnsupported.
-func (UnsupportedError) Unwrap() error { return errors.ErrUnsupported }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // MarshalText returns [Fault.String], or nothing for the zero Fault. It fails for another invalid fault.
@@ -29,7 +31,7 @@ func (f *Fault) UnmarshalText(text []byte) (err error) {
 }
 
 // ParseFault parses and validates one fault in the format of [Fault.String]. Durations are those of
-// [time.ParseDuration], and clock rates those of [ParseRate].
+// [time.ParseDuration], and a clock rate is in percent or parts per million, as in "+5%" or "-200ppm".
 func ParseFault(line string) (Fault, error) {
 	var f Fault
 	if err := f.parse(strings.Fields(line)); err != nil {
@@ -55,15 +57,15 @@ func (f *Fault) parse(words []string) (err error) {
 		return errors.New("want " + grammar)
 	}
 	f.Effect = Effect(words[0])
-	info := Describe(f.Effect)
-	if info.Effect == "" {
-		return unknownEffect(f.Effect)
+	info := faulttable.Describe(f.Effect)
+	if info.Name == "" {
+		return faulttable.Unknown(f.Effect)
 	}
 	if f.Target, err = parseTarget(words[1]); err != nil {
 		return err
 	}
 	for i, word := range words[2:] {
-		if i == 0 && info.Unit != NoUnit && isNumber(word) {
+		if i == 0 && info.Unit != faulttable.NoUnit && isNumber(word) {
 			f.Amount, err = info.Unit.Parse(word)
 		} else {
 			err = f.parseWord(word)
@@ -92,7 +94,7 @@ func (t *Trigger) parseWord(word string) (err error) {
 	case word == "every":
 		t.Every = true
 	case t.Chance == 0 && strings.HasSuffix(word, "%"):
-		t.Chance, err = PerMille.Parse(word)
+		t.Chance, err = faulttable.PerMille.Parse(word)
 	case t.Idle == 0 && key == "idle":
 		t.Idle, err = time.ParseDuration(value)
 	default:
@@ -112,52 +114,4 @@ func parseTarget(word string) (int, error) {
 		}
 	}
 	return 0, fmt.Errorf(`Target: %q is neither "store" nor a client such as "c0"`, word)
-}
-
-// Parse parses an amount in this unit. Without a unit it parses a duration.
-func (u Unit) Parse(word string) (int64, error) {
-	switch u {
-	case PartsPerMillion:
-		return ParseRate(word)
-	case PerMille:
-		return parseDecimal(word, "%", 1)
-	}
-	d, err := time.ParseDuration(word)
-	return int64(d), err
-}
-
-// ParseRate parses a clock drift in percent or parts per million and returns parts per million:
-// "+5%" is 50000, "-200ppm" is -200, "0.02%" is 200. It rejects fractions of a ppm and rates that
-// are out of range for a clock fault.
-func ParseRate(s string) (int64, error) {
-	unit, places := "%", 4
-	if strings.HasSuffix(s, "ppm") {
-		unit, places = "ppm", 0
-	} else if !strings.HasSuffix(s, unit) && s != "0" {
-		return 0, fmt.Errorf("%q is not a rate, such as +5%% or -200ppm", s)
-	}
-	n, err := parseDecimal(s, unit, places)
-	if n < minRate || n > maxRate {
-		return 0, fmt.Errorf("rate %q is out of range (%dppm to %+dppm)", s, minRate, maxRate)
-	}
-	return n, err
-}
-
-// parseDecimal parses a number with a unit, and returns it times 10^places. It never rounds.
-func parseDecimal(s, unit string, places int) (int64, error) {
-	if s == "0" { // the same in every unit
-		return 0, nil
-	}
-	number, hasUnit := strings.CutSuffix(s, unit)
-	whole, fraction, _ := strings.Cut(number, ".")
-	fraction = strings.TrimRight(fraction, "0")
-	if len(fraction) > places {
-		return 0, fmt.Errorf("%q has too many decimal places", s)
-	}
-	n, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", places-len(fraction)), 10, 64)
-	lacksDigits := strings.Trim(whole, "+-") == "" || strings.HasSuffix(number, ".")
-	if err != nil || !hasUnit || lacksDigits {
-		return 0, fmt.Errorf("%q is not a decimal number with the unit %q", s, unit)
-	}
-	return n, nil
 }

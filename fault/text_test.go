@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"pgregory.net/rapid"
 )
 
 const sampleText = `12.5s +3s clock-rate c2 +50000ppm
@@ -126,22 +125,6 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-func TestParseRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var plan Plan
-		for range rapid.IntRange(0, 5).Draw(t, "faults") {
-			plan = append(plan, drawFault(t))
-		}
-		got, err := Parse(plan.String())
-		if err != nil {
-			t.Fatalf("%v\n%s", err, plan)
-		}
-		if diff := cmp.Diff(plan, got); diff != "" {
-			t.Fatalf("(-printed +parsed):\n%s", diff)
-		}
-	})
-}
-
 func TestPlanJSON(t *testing.T) {
 	out, err := json.Marshal(samplePlan[:2])
 	if err != nil {
@@ -178,39 +161,6 @@ func TestStringOfInvalidFault(t *testing.T) {
 	} {
 		if got := c.fault.String(); c.want != "" && got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
-		}
-	}
-}
-
-func TestParseRate(t *testing.T) {
-	for _, c := range []struct {
-		given string
-		want  int64
-	}{
-		{"0", 0},
-		{"+5%", 50_000},
-		{"5%", 50_000},
-		{"-5%", -50_000},
-		{"-200ppm", -200},
-		{"+0.02%", 200},
-		{"-0.5%", -5_000},
-		{"1.2345%", 12_345},
-		{"1.23450000%", 12_345},
-		{"3.0ppm", 3},
-		{"0ppm", 0},
-		{"1000%", 10_000_000},
-		{"-99%", -990_000},
-	} {
-		if got, err := ParseRate(c.given); err != nil || got != c.want {
-			t.Errorf("ParseRate(%q) = %d, %v, want %d", c.given, got, err, c.want)
-		}
-	}
-	for _, given := range []string{
-		"", "5", "%", "ppm", "+%", "-ppm", ".5%", "5.%", "5 %", "five%", "1.23456%", "1.5ppm", "--5%", "+-5%",
-		"5.-1%", "1_0%", "1e2%", "1000.1%", "-99.1%", "99999999999999999999%", "0x5%", "5.1.1%", "5%%", "5.5",
-	} {
-		if got, err := ParseRate(given); err == nil {
-			t.Errorf("ParseRate(%q) = %d, want an error", given, got)
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Validate checks the fault on its own. The error names the invalid field.
@@ -16,11 +18,11 @@ func (f Fault) Validate() error {
 }
 
 func (f Fault) check() error {
-	info := Describe(f.Effect)
+	info := faulttable.Describe(f.Effect)
 	mayTargetStore := info.OnStore() || info.Answers && f.Repeats()
 	switch {
-	case info.Effect == "":
-		return unknownEffect(f.Effect)
+	case info.Name == "":
+		return faulttable.Unknown(f.Effect)
 	case info.OnStore() && f.Target != Store:
 		return fmt.Errorf("Target: %s is a fault of the store, not of %s", f.Effect, targetName(f.Target))
 	case !mayTargetStore && f.Target == Store:
@@ -33,28 +35,17 @@ func (f Fault) check() error {
 		return fmt.Errorf("Duration: %s is negative", f.Duration)
 	case f.Duration > math.MaxInt64-f.Start:
 		return fmt.Errorf("Duration: %s overflows the end time", f.Duration)
-	case f.Duration > 0 && f.Span() == Instant:
+	case f.Duration > 0 && info.SpanOf(f.Repeats()) == faulttable.Instant:
 		return fmt.Errorf("Duration: %s is invalid; %s takes 0", f.Duration, f.Effect)
 	case f.Amount == 0 && info.MinAmount != 0, f.Amount < info.MinAmount, f.Amount > info.MaxAmount:
-		return fmt.Errorf("Amount: %s is invalid; %s takes %s", info.Format(f.Amount), f.Effect, info.describe())
+		return fmt.Errorf("Amount: %s is invalid; %s takes %s", info.Format(f.Amount), f.Effect, info.Bounds())
 	}
 	return f.checkTrigger(&info)
 }
 
-func (r Range) describe() string {
-	bounds := r.Format(r.MinAmount) + " to " + r.Format(r.MaxAmount)
-	switch {
-	case r.Unit == NoUnit:
-		return "none"
-	case r.MinAmount < 0:
-		return bounds + ", but not 0"
-	}
-	return bounds
-}
-
-func (f Fault) checkTrigger(info *Info) error {
+func (f Fault) checkTrigger(info *faulttable.Info) error {
 	atTime := Trigger{Start: f.Start}
-	if info.byClass {
+	if info.ByClass {
 		atTime.Class = f.Class
 	}
 	switch {
@@ -64,13 +55,13 @@ func (f Fault) checkTrigger(info *Info) error {
 		return nil
 	case !info.OnMessage() && info.Moments == nil:
 		return fmt.Errorf("Trigger: %s fires at a time, not at requests", f.Effect)
-	case !info.OnMessage() && (f.Nth == 0 || !slices.Contains(info.Moments, f.Moment)):
+	case !info.OnMessage() && (f.Nth == 0 || !slices.Contains(info.Moments, string(f.Moment))):
 		return fmt.Errorf("Trigger: %s at a request needs nth=N and one of %s", f.Effect, info.Moments)
 	case info.OnMessage() && (f.Moment != "" || f.Idle != 0):
 		return fmt.Errorf("Trigger: %s takes no moment and no idle time", f.Effect)
 	case f.Repeats() == (f.Nth != 0), f.Every && f.Chance != 0:
 		return fmt.Errorf("Trigger: %s needs exactly one of nth=N, every and a chance such as 30%%", f.Effect)
-	case f.Nth < 0, f.Chance < 0, f.Chance > certain, f.Idle < 0, int64(f.Idle) > maxDelay:
+	case f.Nth < 0, f.Chance < 0, f.Chance > faulttable.Certain, f.Idle < 0, int64(f.Idle) > faulttable.MaxDelay:
 		return errors.New("Trigger: nth, chance or idle time is out of range")
 	}
 	return nil

@@ -40,11 +40,12 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
@@ -84,7 +85,7 @@ func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
 
 // Faults selects the subtests, one per argument. Each is a list in the syntax of
-// [fault.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
+// [faultplan.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
 // "lose-reply". The argument "probe" selects the probes. The default is probe, none, all,
 // and each group.
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
@@ -194,7 +195,7 @@ func (c *config) subtests(subject subjects.Subject) []string {
 		names = slices.Insert(names, 0, probeSubtest)
 	}
 	if c.backend == nil {
-		for _, g := range fault.Groups() {
+		for _, g := range faulttable.Groups() {
 			names = append(names, string(g))
 		}
 	}
@@ -246,7 +247,7 @@ func (c *config) newCampaign(subject subjects.Subject, faults string) (campaign 
 		base = base.WithLongHolds()
 	}
 	if len(base.Plan) > 0 {
-		base.Kinds, campaign.FixedPlan = base.Plan.Effects(), true
+		base.Kinds, campaign.FixedPlan = faultplan.EffectsOf(base.Plan), true
 	}
 	campaign.Base = base
 	campaign.First, campaign.Seeds, campaign.Budget = c.seedRange(defaultSeeds)

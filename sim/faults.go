@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // activeFault is a fault of the plan or of Inject, with its state. Both go through the same steps:
@@ -36,17 +39,17 @@ func Check(f fault.Fault) error {
 		return err
 	}
 	if _, ok := effects[f.Effect]; !ok {
-		return fault.UnsupportedError("the simulator does not implement it")
+		return faultinfo.UnsupportedError("the simulator does not implement it")
 	}
-	if f.Class.OfApplication() {
-		return fault.UnsupportedError("only an application has requests of its lock and of its work")
+	if faultinfo.OfApplication(f.Class) {
+		return faultinfo.UnsupportedError("only an application has requests of its lock and of its work")
 	}
 	return nil
 }
 
-// ParseEffects is [fault.ParseEffects] for the effects that the simulator implements.
+// ParseEffects is [faultplan.ParseEffects] for the effects that the simulator implements.
 func ParseEffects(s string) ([]fault.Effect, error) {
-	return fault.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(fault.Forms(e)[0]) != nil }))
+	return faultplan.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(faultinfo.Forms(e)[0]) != nil }))
 }
 
 // checkFault is like Check, for a world of that many clients.
@@ -63,7 +66,7 @@ func validatePlan(p fault.Plan, clients int) error {
 		if err := checkFault(f, clients); err != nil {
 			return fmt.Errorf("sim: Plan[%d] (%s): %w", i, f, err)
 		}
-		if f.Duration == 0 && f.Span() == fault.Lasting {
+		if f.Duration == 0 && faultinfo.Span(f) == faulttable.Lasting {
 			return fmt.Errorf("sim: Plan[%d] (%s) has no Duration", i, f)
 		}
 	}
@@ -81,7 +84,7 @@ func (w *World) schedulePlan(plan fault.Plan) {
 	for _, f := range plan {
 		p := w.addFault(f)
 		p.start = w.scheduleFault(evFaultStart, p, f.Start)
-		if f.Nth == 0 && f.Span() != fault.Instant {
+		if f.Nth == 0 && faultinfo.Span(f) != faulttable.Instant {
 			p.end = w.scheduleFault(evFaultEnd, p, f.End())
 		}
 	}
@@ -125,11 +128,11 @@ func (w *World) Inject(f fault.Fault, fired func()) (end func() error, err error
 		return nil, err
 	}
 	if effects[f.Effect].needsVersions {
-		return nil, fault.UnsupportedError("the simulated store keeps old versions only for the faults of a plan")
+		return nil, faultinfo.UnsupportedError("the simulated store keeps old versions only for the faults of a plan")
 	}
 	ownProcess := w.current != nil && w.current.node.index == f.Target
 	if ownProcess && f.Effect == fault.Crash && !f.AtRequest() {
-		return nil, fault.UnsupportedError("a task cannot crash its own process")
+		return nil, faultinfo.UnsupportedError("a task cannot crash its own process")
 	}
 	if fired == nil {
 		fired = func() {}
@@ -259,7 +262,7 @@ func (w *World) fire(p *activeFault) {
 	switch {
 	case p.fired != nil:
 		p.fired()
-	case p.Span() == fault.Instant:
+	case faultinfo.Span(p.Fault) == faulttable.Instant:
 		w.endFault(p)
 	case p.Nth > 0:
 		p.end = w.scheduleFault(evFaultEnd, p, w.now+p.Duration)
@@ -291,7 +294,7 @@ func (w *World) endFault(p *activeFault) {
 		l := &w.nodes[p.Target].link
 		l.active = without(l.active, p)
 	}
-	if p.apply != nil && p.Span() != fault.Instant {
+	if p.apply != nil && faultinfo.Span(p.Fault) != faulttable.Instant {
 		p.apply(w, p, -1)
 	}
 	for _, ev := range p.held {

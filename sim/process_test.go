@@ -11,6 +11,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -192,12 +194,12 @@ func TestAlarmFollowsLocalClock(t *testing.T) {
 func TestHeal(t *testing.T) {
 	var plan fault.Plan
 	for _, k := range fault.Effects() {
-		f := fault.Forms(k)[0]
+		f := faultinfo.Forms(k)[0]
 		if sim.Check(f) != nil {
 			continue
 		}
-		f.Amount = min(fault.Describe(k).MaxAmount, 200)
-		if f.Span() != fault.Instant {
+		f.Amount = min(faulttable.Describe(k).MaxAmount, 200)
+		if faultinfo.Span(f) != faulttable.Instant {
 			f.Duration = time.Hour
 		}
 		later := f

@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -39,7 +41,7 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 		d.firings = append(d.firings, sim.Firing{Fault: f, At: d.Now(), Until: world.Forever})
 		d.Note(faultEvent(&f, history.Invoke))
 		d.faults.Unlock()
-		if f.Instant() {
+		if faultinfo.Instant(f) {
 			ended()
 		}
 		if fired != nil {
@@ -116,7 +118,7 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		// A lost message leaves the connection of an external subject silent. Ending the fault
 		// would reset the connection and so tell the client of the loss, so the fault stays until
 		// the deadline.
-		if lost := f.Span() == fault.Instant && !f.Instant(); lost && world.External(d.subject) {
+		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -287,7 +288,7 @@ func (e *engine) addSupported(calm *executor.Result, probes []script.Probe) {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
 			e.unsupported[p.FaultName()] = err.Error()
-		case fault.Describe(p.Fault.Effect).Answers && !parsed, p.Fault.Effect.NeedsProtocol() && !conflicts:
+		case faulttable.Describe(p.Fault.Effect).Answers && !parsed, faulttable.Describe(p.Fault.Effect).NeedsProtocol && !conflicts:
 			e.unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"
 		default:
 			e.add(p)

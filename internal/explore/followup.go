@@ -8,6 +8,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -85,7 +87,7 @@ func (e *engine) planSecondFaults() {
 			e.covered[q.Op] = true
 		}
 	}
-	for _, x := range filter(e.parents(), func(x *entry) bool { return x.probe.Fault.Impact() != fault.Kills }) {
+	for _, x := range filter(e.parents(), func(x *entry) bool { return faultinfo.Impact(x.probe.Fault) != faulttable.Kills }) {
 		p, step, count, index := x.probe, x.probe.FindStep(), map[string]int{}, 0
 		span, _ := findStep(x.result(), step.Name)
 		var previous wire.Request

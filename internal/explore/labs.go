@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/library"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -80,6 +82,6 @@ func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store 
 
 // needsOwn reports whether the fault of p needs a process or the server to itself.
 func needsOwn(p script.Probe) bool {
-	wholeProcess := p.Fault.Impact() == fault.Skews || p.Fault.Impact() == fault.Pauses
+	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
 	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -53,10 +55,10 @@ func disturbanceOf(f fault.Fault, r script.Reaction) disturbance {
 	case script.Overlaps:
 		return lateCall
 	}
-	return cmp.Or(map[fault.Impact]disturbance{
-		fault.Delays: lateCall, fault.Pauses: lateCall, fault.Cuts: interruptedCall, fault.Kills: interruptedCall,
-		fault.Skews: clockSkew, fault.Outage: serverDown, fault.BreaksContract: serverBroken,
-	}[f.Impact()], noFault)
+	return cmp.Or(map[faulttable.Impact]disturbance{
+		faulttable.Delays: lateCall, faulttable.Pauses: lateCall, faulttable.Cuts: interruptedCall, faulttable.Kills: interruptedCall,
+		faulttable.Skews: clockSkew, faulttable.Outage: serverDown, faulttable.BreaksContract: serverBroken,
+	}[faultinfo.Impact(f)], noFault)
 }
 
 // The calls of the mechanisms that are not named after one of the victim's.
@@ -116,7 +118,7 @@ func mechanismOf(r *executor.Result, s verdict.Symptom) mechanism {
 		return taskMechanism(r, s)
 	case m.undeclared():
 		m.trigger = undeclaredTrigger(s.Declare)
-	case excusable && p.Fault.Impact() == fault.BreaksContract:
+	case excusable && faultinfo.Impact(p.Fault) == faulttable.BreaksContract:
 		m.call, m.trigger = serverCall, disturbance(p.Fault.Effect)
 	case excusable:
 	case r.Scenario.Application != nil:
@@ -239,7 +241,7 @@ func applicationMechanism(p script.Probe, s verdict.Symptom) mechanism {
 		m.trigger = orphaned
 	case f.Effect == fault.Terminate:
 		m.trigger = canceledCall
-	case f.Impact() == fault.Pauses:
+	case faultinfo.Impact(f) == faulttable.Pauses:
 		m.trigger = paused
 	case f.Target == fault.Store: // it hits the leader too, and mostly shows what a partition of that does
 		m.call = leader.Leader

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -247,16 +248,16 @@ func (e *engine) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, sc
 	return func(yield func(fault.Fault, script.Reaction) bool) {
 		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
 			unanswered := f.FiresAt() == fault.Applied && q.Answered == 0
-			if unanswered || f.Effect.NeedsProtocol() && !q.Conflicts {
+			if unanswered || faulttable.Describe(f.Effect).NeedsProtocol && !q.Conflicts {
 				continue
 			}
-			if fault.Describe(f.Effect).Answers && q.Infallible {
+			if faulttable.Describe(f.Effect).Answers && q.Infallible {
 				continue
 			}
 			if q.File && isPassive(q.Op) && !hitsPassiveCalls(f.Effect) {
 				continue
 			}
-			if fault.Describe(f.Effect).Answers && q.Opaque {
+			if faulttable.Describe(f.Effect).Answers && q.Opaque {
 				e.unsupported[string(f.Effect)] = "the protocol is unknown"
 			}
 			if !yield(f, reaction) {

@@ -8,6 +8,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -124,7 +125,7 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		first.Outcome.Status = executor.ProbeUnknown
 		err := e.record(x, first, nil)
 		for err == nil && x.job != nil {
-			err = e.record(x, nil, fault.UnsupportedError("no clock"))
+			err = e.record(x, nil, faultinfo.UnsupportedError("no clock"))
 		}
 		e.summarize()
 		if got, _ := e.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {

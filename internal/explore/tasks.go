@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -107,8 +109,8 @@ var taskMoments = map[string]string{
 func describeTask(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	f, words := taskFault(r, s), s.Kind.Describe()
 	title = words.Title + ", without any fault"
-	if cause := f.Noun(); cause != "" {
-		if f.Impact() != fault.Skews {
+	if cause := faultinfo.Noun(f); cause != "" {
+		if faultinfo.Impact(f) != faulttable.Skews {
 			cause += taskMoments[r.Scenario.Probe.Point.Step]
 		}
 		if tasks.StaysDown(*r.Scenario.Probe) {
@@ -117,13 +119,13 @@ func describeTask(r *executor.Result, s verdict.Symptom) (title, advice string) 
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 	}
 	switch delivery := r.Params.Contract.Delivery; {
-	case s.Lacks != "" && f.Impact() == fault.BreaksContract:
+	case s.Lacks != "" && faultinfo.Impact(f) == faulttable.BreaksContract:
 		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
 	case s.Lacks != "":
 		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
 	case s.Kind == verdict.ReplicaFails:
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
-	case f.Impact() == fault.Skews:
+	case faultinfo.Impact(f) == faulttable.Skews:
 		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
 	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
 		return title, words.Advice + " If that only takes longer, give its time with --ttl. If tasks may be lost, use --delivery at-most-once."

@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -50,7 +52,7 @@ func declarationAdvice(c history.Contract) string {
 // title names what remains of a probe after shrinking, and its effect.
 func (m mechanism) title(p script.Probe) string {
 	words := m.symptom.Describe()
-	cause := p.Fault.Noun()
+	cause := faultinfo.Noun(p.Fault)
 	switch {
 	case titles[m.kind()] != "":
 		return titles[m.kind()]
@@ -63,7 +65,7 @@ func (m mechanism) title(p script.Probe) string {
 	case m.trigger == afterFault:
 		cause = cmp.Or(causeIn(p.Continuation()), "a call") + " after " + cause
 	case m.call == secondCall:
-		cause = p.Second.Fault.Noun() + " after " + cause
+		cause = faultinfo.Noun(p.Second.Fault) + " after " + cause
 	case m.trigger == canceledCall, m.trigger == lateCall && p.Fault.Effect == fault.DelayRequest:
 		cause = "a " + string(m.trigger) + " " + m.call
 	case m.call != lockCall && m.call != serverCall:
@@ -149,7 +151,7 @@ func (m mechanism) advice(p script.Probe, grade verdict.Grade) string {
 
 // applicationCause returns the fault of p as the beginning of a title.
 func applicationCause(p script.Probe) string {
-	cause := cmp.Or(p.Fault.Noun(), "a start without any fault")
+	cause := cmp.Or(faultinfo.Noun(p.Fault), "a start without any fault")
 	switch {
 	case p.Point.Step == leader.Starting:
 		cause += " at the start"
@@ -163,7 +165,7 @@ func applicationCause(p script.Probe) string {
 		cause += " during a renewal"
 	}
 	if p.Reaction == replica.Terminated {
-		cause = fault.Fault{Effect: fault.Terminate}.Noun() + " during " + cause
+		cause = faultinfo.Noun(fault.Fault{Effect: fault.Terminate}) + " during " + cause
 	}
 	return strings.ToUpper(cause[:1]) + cause[1:]
 }
@@ -185,18 +187,18 @@ func describeApplication(r *executor.Result, s verdict.Symptom) (title, advice s
 			"A child that works or keeps the lock must end with its parent. If a container or systemd sees to that, accept this finding in a baseline."
 	case s.Kind == verdict.Stuck && p.Point.Step == leader.Leader && r.Outcome.StandbyTookLock:
 		return idle, "A standby got the lock, but did not keep working. It must work or give the lock up. If it has to warm up, let it do that first."
-	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
+	case s.Kind == verdict.Stuck && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Profile.Permanent):
 		return idle, "The lock must expire, and a standby must keep trying. If a takeover only needs longer, configure a shorter lease and retry interval for the test."
 	case s.Kind == verdict.Stuck:
 		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. A replica that cannot must exit, and not keep the lock."
-	case p.Fault.Impact() == fault.BreaksContract:
+	case faultinfo.Impact(p.Fault) == faulttable.BreaksContract:
 		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
 	case s.Kind == verdict.StaleHolder:
 		return cause + " holds up the work: " + s.Note, "Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case !p.HasFault():
 		return "A replica works without the lock, with no fault",
 			"Work only while holding the lock, and renew it. If a standby prints such lines too, narrow --work. If the replicas share tasks, use --task."
-	case p.Fault.Impact() == fault.Skews:
+	case faultinfo.Impact(p.Fault) == faulttable.Skews:
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:
 		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
@@ -204,7 +206,7 @@ func describeApplication(r *executor.Result, s verdict.Symptom) (title, advice s
 		return cause + " lets two replicas work", "Replace a stale lock in one atomic request, which fails if another replica has done so first."
 	case p.Point.Step == leader.Starting:
 		return cause + " lets two replicas work", "Take the lock in one atomic request, and work only if the server has granted it."
-	case p.Point.Step == leader.Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
+	case p.Point.Step == leader.Standby && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Reaction == replica.Terminated):
 		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
 	case p.Point.Step == leader.Standby || !ledAtFault(r.History, s):
 		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. An error or a timeout is no grant."

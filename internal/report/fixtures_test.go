@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -70,7 +71,7 @@ func (s *historyBuilder) release(ms int64, client int, grant int64, token uint64
 
 func testScenario(plan fault.Plan) scenario.Scenario {
 	s := scenario.Scenario{Subject: "reference", Clients: 3, Seed: 42, Plan: plan,
-		Duration: scenario.Duration(40 * time.Second), Kinds: plan.Effects()}
+		Duration: scenario.Duration(40 * time.Second), Kinds: faultplan.EffectsOf(plan)}
 	return s.WithDefaults()
 }
 

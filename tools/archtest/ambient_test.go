@@ -84,10 +84,13 @@ var clockReaders = map[string]string{
 	"lock/runtime_system.go": "it is the clock",
 }
 
+// deterministic lists the trees whose code must behave the same in every run.
+var deterministic = []string{"lock", "sim", "fault", "internal/faulttable", "internal/faultinfo", "internal/faultplan"}
+
 // packageVariables lists the allowed package-level variables other than errors.
 var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
-	"fault.table":       "what each kind of fault is; never written",
+	"faulttable.table":  "what each kind of fault is; never written",
 	"lock.processStart": "anchors the monotonic clock, once",
 	"lock.knownFields":  "a table that is never written",
 	"lock.outcomes":     "a table that is never written",
@@ -99,7 +102,7 @@ var packageVariables = map[string]string{
 // checkNothingAmbient forbids global state, so that a scenario runs the same way in any
 // process on any host.
 func checkNothingAmbient(s *source) []string {
-	if !s.inDirs("lock", "sim", "fault") || s.isTest() {
+	if !s.inDirs(deterministic...) || s.isTest() {
 		return nil
 	}
 	var found []string

@@ -27,7 +27,10 @@ var layers = []layer{
 	{dir: "adapters", only: []string{}},
 	{dir: "adapters/libraries", only: []string{}, external: true},
 	{dir: "internal/drift", only: []string{}},
-	{dir: "fault", only: []string{}},
+	{dir: "internal/faulttable", only: []string{}},
+	{dir: "fault", only: []string{"internal/faulttable"}},
+	{dir: "internal/faultinfo", only: []string{"fault"}},
+	{dir: "internal/faultplan", only: []string{"fault"}},
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
 	{dir: "internal/historytest", only: []string{"fault", "history"}},
@@ -76,11 +79,21 @@ func layerOf(dir string) int {
 	return best
 }
 
+// companions lists, for a public package, the internal packages that have the operations on its types
+// which users do not need.
+var companions = map[string][]string{
+	"fault": {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
+}
+
 // inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for
-// the small helpers alone, and not for the layers that share their folder.
+// the small helpers alone, and not for the layers that share their folder. The name of a public
+// package also stands for its companions.
 func inTree(dir, tree string) bool {
 	if tree == "internal" {
 		return layerOf(dir) == layerOf("internal")
+	}
+	if slices.Contains(companions[tree], dir) {
+		return true
 	}
 	return within(dir, tree)
 }

@@ -101,7 +101,7 @@ func checkMapOrder(files []*source) []string {
 func TestMapOrder(t *testing.T) {
 	packages := map[string][]*source{}
 	for _, s := range goFiles(load(t)) {
-		if s.inDirs("lock", "sim", "fault") {
+		if s.inDirs(deterministic...) {
 			packages[s.dir()] = append(packages[s.dir()], s)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -47,7 +49,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s = s.WithVariant(subject)
 
 	// Draw the plan: a series of outages for some seeds, and random faults for the others.
-	g := fault.GenerateConfig{
+	g := faultplan.GenerateConfig{
 		Effects:          s.Kinds,
 		Clients:          s.Clients,
 		Until:            s.Duration.D(),
@@ -62,7 +64,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	// times. The exception is a run with a kind of fault that acts on single messages, because such
 	// a kind can be injected only where requests are visible.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
-		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return fault.Describe(e).OnMessage() })
+		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
 		return s.withPrologue(), nil
@@ -72,7 +74,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	}
 	s.Plan = s.drawOutages(s.Promises(subject))
 	if s.Plan == nil {
-		s.Plan = fault.Generate(sim.NewRandom(seed), g)
+		s.Plan = faultplan.Generate(sim.NewRandom(seed), g)
 	}
 	return s.withPrologue(), nil
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
@@ -24,8 +26,8 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 		if !slices.Contains(s.Kinds, e) && !slices.ContainsFunc(s.Plan, func(f fault.Fault) bool { return f.Effect == e }) {
 			continue
 		}
-		// Check needs a whole fault, and fault.Forms gives an example of each kind.
-		err := sim.Check(fault.Forms(e)[0])
+		// Check needs a whole fault, and faultinfo.Forms gives an example of each kind.
+		err := sim.Check(faultinfo.Forms(e)[0])
 		if !Simulated(s.Backend) {
 			err = LiveFaultError(e, subject)
 		}
@@ -40,7 +42,7 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 // clients of the subject. Otherwise it returns an error that gives the reason.
 func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 	if e == fault.LostWrite || e == fault.StoreClock {
-		return fault.UnsupportedError("on a real server, only a probe can do that")
+		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
 	// Each entry is true if the subject lacks that part, which some kinds of faults need.
@@ -53,7 +55,7 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		live.OwnProcess: inProcess || !live.CanStop,
 		// Only applications are sent signals, and they have no random runs.
 		live.Signals: true,
-	}.Check(fault.Forms(e)[0])
+	}.Check(faultinfo.Forms(e)[0])
 	if err != nil || inProcess {
 		return err
 	}
@@ -66,7 +68,7 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 // the capability protocol.CanSetClock.
 func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
-	case fault.Describe(k).Group != fault.Clock || slices.Contains(p.Can, protocol.CanSetClock):
+	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
 	case wall && p.SetsWallClock():
 		return nil

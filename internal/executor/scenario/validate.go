@@ -13,6 +13,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
@@ -54,11 +56,11 @@ func (s Scenario) Validate() error {
 		return err
 	}
 	for _, k := range s.Kinds {
-		if fault.Describe(k).Effect == "" {
+		if faulttable.Describe(k).Name == "" {
 			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Effects())
 		}
 	}
-	return fault.Validate(s.Plan, fault.Limits{Clients: s.Clients, End: s.HealAt()})
+	return faultplan.Validate(s.Plan, faultplan.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
 // validateTimes checks the scenario's own lease settings and the lengths of its phases.

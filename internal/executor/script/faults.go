@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -144,49 +145,50 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 // probedEffects returns the effects that are probed, those that are easiest to explain first: a
 // crash, and then faults of a message, the network, the process, the clock and the store. The order
 // matters because a report shows the first of the probes that find the same bug.
-func probedEffects() (all []fault.Info) {
+func probedEffects() (all []faulttable.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
-			all = append(all, fault.Describe(e))
+			all = append(all, faulttable.Describe(e))
 		}
 	}
-	rank := func(i fault.Info) int {
-		if i.Impact == fault.Kills {
+	rank := func(i faulttable.Info) int {
+		if i.Impact == faulttable.Kills {
 			return -1
 		}
-		return slices.Index([]fault.Group{fault.Message, fault.Network, fault.Process, fault.Clock, fault.StoreSide}, i.Group)
+		return slices.Index([]faulttable.Group{faulttable.Message, faulttable.Network, faulttable.Process, faulttable.Clock, faulttable.StoreSide}, i.Group)
 	}
-	slices.SortStableFunc(all, func(a, b fault.Info) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(all, func(a, b faulttable.Info) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
 }
 
 // reactions returns the reactions with which an effect is probed at the requests of s, or at the
 // start of s if atRequest is false. The result is empty if the effect is not probed there.
-func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
+func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
+	effect := fault.Effect(info.Name)
 	requests := inCalls
 	if s.Call == Renewing {
 		requests = inRenewals
 	}
 	switch {
-	case atRequest && requests[info.Effect] != nil:
-		return requests[info.Effect]
+	case atRequest && requests[effect] != nil:
+		return requests[effect]
 	case atRequest && (info.OnMessage() || info.Moments != nil):
 		// The effect can fire at a request, and the tables have no entry for it.
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
 		// The effect cannot fire at this kind of point.
 		return nil
-	case inSteps[info.Effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
+	case inSteps[effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
 		return []Reaction{Stays}
 	}
-	return inSteps[info.Effect][s.Name]
+	return inSteps[effect][s.Name]
 }
 
 // aim returns a fault with the effect of info and the trigger at, for the reaction r. It chooses
 // the target, which is the victim or the store, and the moment of the request at which the fault
 // fires. The caller sets the amount.
-func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
-	f := fault.Fault{Effect: info.Effect, Target: Victim, Trigger: at}
+func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
+	f := fault.Fault{Effect: fault.Effect(info.Name), Target: Victim, Trigger: at}
 	switch {
 	case info.OnStore():
 		f.Target = fault.Store
@@ -205,14 +207,14 @@ func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
 
 // amounts returns the sizes in which an effect is probed, as values of fault.Fault.Amount. An
 // effect that needs no amount is probed once, with 0.
-func amounts(info fault.Info, period time.Duration) []int64 {
+func amounts(info faulttable.Info, period time.Duration) []int64 {
 	switch {
-	case info.Effect == fault.ClockOffset:
+	case fault.Effect(info.Name) == fault.ClockOffset:
 		shift := int64(timing.LibraryClockShift(period))
 		return []int64{shift, -shift}
 	case info.MinAmount == 0:
 		return []int64{0}
-	case info.Unit == fault.Nanoseconds:
+	case info.Unit == faulttable.Nanoseconds:
 		return []int64{min(int64(timing.StoreShift(period)), info.MaxAmount)}
 	}
 	return []int64{info.MaxAmount / 2}

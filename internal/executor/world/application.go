@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -111,10 +113,10 @@ func (p *programState) checkReplica(f fault.Fault) error {
 	defer p.mu.Unlock()
 	switch {
 	case f.Effect == fault.KillMain && runtime.GOOS != "linux":
-		return fault.UnsupportedError("the children of a program can be tracked only on Linux")
+		return faultinfo.UnsupportedError("the children of a program can be tracked only on Linux")
 	case f.Effect == fault.ClockRate:
-		return fault.UnsupportedError("only the wall clock of an application can be set")
-	case f.Impact() == fault.Skews && p.wall != nil && p.process != nil:
+		return faultinfo.UnsupportedError("only the wall clock of an application can be set")
+	case faultinfo.Impact(f) == faulttable.Skews && p.wall != nil && p.process != nil:
 		// A fault of the wall clock works only if the running process reads the time through
 		// libfaketime.
 		return p.wall.Reaches(p.process.PID())

@@ -10,6 +10,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -26,14 +28,14 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 		return nil, nil, err
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
-		// Check needs a whole fault, and fault.Forms gives an example of each kind.
-		return lacks.Check(fault.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
+		// Check needs a whole fault, and faultinfo.Forms gives an example of each kind.
+		return lacks.Check(faultinfo.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
-	kinds, err = fault.ParseEffects(faults, injectable)
+	kinds, err = faultplan.ParseEffects(faults, injectable)
 	if err != nil {
 		return nil, nil, err
 	}
-	meant, err := fault.ParseEffects(faults, fault.Effects())
+	meant, err := faultplan.ParseEffects(faults, fault.Effects())
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
@@ -41,7 +43,7 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 // have, such as a proxy or a server that can be restarted. The result has only what is known before
 // the backend is opened, so a fault that passes its Check may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
-	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
+	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
 	// A backend that offers no partitions has no network, so its clients reach it directly, without
 	// a proxy.
 	direct := !slices.Contains(listed, fault.Partition)

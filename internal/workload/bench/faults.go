@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -117,7 +118,7 @@ func (c conditions) orNone() conditions {
 func (c conditions) labels(p fault.Plan) (labels []result.Label) {
 	for _, e := range Conditions() {
 		if has(slices.Concat(c...), e) {
-			sizes := fault.Range{Unit: cmp.Or(fault.Describe(e).Unit, fault.Nanoseconds)}
+			sizes := faulttable.Range{Unit: cmp.Or(faulttable.Describe(e).Unit, faulttable.Nanoseconds)}
 			labels = append(labels, result.Label{Key: string(e), Value: sizes.Format(int64(size(p, e)))})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
@@ -42,7 +43,7 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
 	others := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return slices.Contains(simplest, e) })
 	for _, effect := range append(simplest, others...) {
-		info := fault.Describe(effect)
+		info := faulttable.Describe(effect)
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case live.Lacks(nil).Check(f) != nil:
@@ -70,7 +71,7 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 			Script: replica.InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r,
 		})
 	}
-	info := fault.Describe(f.Effect)
+	info := faulttable.Describe(f.Effect)
 	// Add the probes in which the fault begins between requests.
 	if !info.OnMessage() {
 		add(0, fault.Trigger{}, script.Stays)
@@ -78,7 +79,7 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	if replica.BreaksConnections(f) {
 		add(0, fault.Trigger{}, script.Long)
 	}
-	if info.Impact == fault.Pauses {
+	if info.Impact == faulttable.Pauses {
 		add(0, fault.Trigger{}, replica.Terminated)
 	}
 	// Add the probes in which the fault hits requests. AllRequests differs from the other two classes
@@ -147,8 +148,8 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 // so that a standby is expected to take over. A fault that hits only requests other than the lock's
 // does neither.
 func aimsAtTakeover(p script.Probe) bool {
-	info := fault.Describe(p.Fault.Effect)
-	stops := info.Blocks || info.Impact == fault.Kills
+	info := faulttable.Describe(p.Fault.Effect)
+	stops := info.Blocks || info.Impact == faulttable.Kills
 	sparesLock := info.OnMessage() && p.Fault.Class == fault.WorkRequests
 	return p.Point.Step == Leader && stops && !sparesLock
 }

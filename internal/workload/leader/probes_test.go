@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
@@ -22,7 +23,7 @@ func TestProbesAreWholeProduct(t *testing.T) {
 	}
 	for _, effect := range fault.Effects() {
 		points := "leader/0 standby/0"
-		switch info := fault.Describe(effect); {
+		switch info := faulttable.Describe(effect); {
 		case live.Lacks(nil).Check(fault.Fault{Effect: effect}) != nil:
 			continue
 		case info.OnStore():

@@ -9,6 +9,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -65,7 +67,7 @@ func (g *group) steps() {
 // shows only if a third replica is there to take the lock.
 func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	standbys := []*replica.Replica{standby}
-	endsStandby := g.probe.Point.Step == Standby && g.probe.Fault.Impact() == fault.Kills
+	endsStandby := g.probe.Point.Step == Standby && faultinfo.Impact(g.probe.Fault) == faulttable.Kills
 	if endsStandby || g.probe.Reaction == replica.Terminated {
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}
@@ -148,7 +150,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	}
 	// Keep the victim from being restarted while the fault lasts. If the fault waits for a request,
 	// the victim must run until then, and its Crash method prevents the restart.
-	if f.Impact() == fault.Kills && !f.AtRequest() {
+	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
 	end := g.Arm(f)
@@ -226,7 +228,7 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	g.DoneStarting()
 	contender.Start()
 	switch {
-	case f.Instant() || !g.Fired():
+	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
 	case f.AtRequest():
 		// The victim has crashed in the middle of taking the lock. The contender must still get the

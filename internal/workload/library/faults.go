@@ -3,7 +3,11 @@ package library
 // This file begins and ends the faults of a probe. A fault is first armed. It then fires, either at
 // once or at the request at which it is aimed, and lasts until the player ends it.
 
-import "github.com/lockproof/lockproof/fault"
+import (
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+)
 
 // faultStep arms the probe's faults, and runs body as the step with the given name.
 func (p *player) faultStep(name string, body func()) {
@@ -64,7 +68,7 @@ func (p *player) endFault(f *injection) {
 	if !f.fired() {
 		return
 	}
-	if f.Impact() == fault.Kills {
+	if faultinfo.Impact(f.Fault) == faulttable.Kills {
 		p.crashed = true
 		p.cold = true
 	}

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
@@ -89,7 +90,7 @@ func (p *player) play() {
 		p.recoverWith(p.probe.Continuation())
 	}
 	// A wrong clock stays wrong during the second fault, because the two are meant to act together.
-	if p.first.Impact() != fault.Skews {
+	if faultinfo.Impact(p.first.Fault) != faulttable.Skews {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {

@@ -48,19 +48,19 @@ func (p *player) react() {
 // takeOver plays the reactions Stays and Leaves, in which the contender acquires the lock. The kind
 // of fault decides whether the contender does so during the fault or after it.
 func (p *player) takeOver() {
-	switch info := fault.Describe(p.fault.Effect); {
+	switch info := faulttable.Describe(p.fault.Effect); {
 	case info.Blocks:
 		// The victim makes no progress until the fault ends, so its lease can expire meanwhile.
 		p.contend()
-	case info.Impact == fault.Kills:
+	case info.Impact == faulttable.Kills:
 		// Ending a crash starts the victim's new process.
 		p.heal()
 		p.contend()
-	case info.Span == fault.Recovering:
+	case info.Span == faulttable.Recovering:
 		// A fault such as a restart of the store has done its harm as soon as it begins.
 		p.heal()
 		p.goOn()
-	case info.Span == fault.Instant && info.OnStore():
+	case info.Span == faulttable.Instant && info.OnStore():
 		// The store loses writes when this fault ends, so the victim's call must have written
 		// first.
 		p.finish(p.of[victim]...)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -155,7 +157,7 @@ func (p *player) victimTimeout() time.Duration {
 // also end leases that were granted after the fault.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
-	if !survived || p.fault.Impact() == fault.Skews {
+	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {
 		return 0
 	}
 	return p.fault.healedAt + p.Expiry - p.Now()

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -99,7 +100,7 @@ func TestProgramClockKinds(t *testing.T) {
 		kinds, _, err := world.LiveKinds("all", backend.Kind{Faults: "crash"}, subjects.Subject{Program: &test.program})
 		var got []string
 		for _, k := range kinds {
-			if fault.Describe(k).Group == fault.Clock {
+			if faulttable.Describe(k).Group == faulttable.Clock {
 				got = append(got, string(k))
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/stopwatch"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -190,8 +191,8 @@ func (p *player) explain(r *executor.Result) {
 	// bypassed them if c0 was granted its long hold without sending anything through its proxy, or
 	// if there were grants although no client ever used its proxy.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
-		group := fault.Describe(f.Effect).Group
-		return f.AtRequest() || group == fault.Network || group == fault.StoreSide
+		group := faulttable.Describe(f.Effect).Group
+		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide
 	})
 	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
 		r.Bypassed = r.Coverage.Grants > 0 && (p.bypassed || slices.Max(sent) == 0)

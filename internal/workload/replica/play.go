@@ -19,6 +19,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -101,7 +103,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	// A probe with a wrong clock runs the program under libfaketime. The same set-up has worked in
 	// the first run, so a set-up error here means that this probe is unsupported, not that the user
 	// erred.
-	if s.Probe.Fault.Impact() == fault.Skews && errors.Is(err, executor.ErrSetup) {
+	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under libfaketime")
 	}
 	if err := errors.Join(err, lab.Close(), dir.Remove()); err != nil {

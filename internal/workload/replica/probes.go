@@ -9,6 +9,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -32,17 +34,17 @@ const Terminated script.Reaction = "terminate"
 
 // Amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
 // or the offset of a clock. It returns 0 for an effect that needs no amount.
-func Amount(info fault.Info, lease time.Duration) int64 {
+func Amount(info faulttable.Info, lease time.Duration) int64 {
 	switch {
 	case info.MinAmount == 0:
 		return 0
-	case info.Unit != fault.Nanoseconds:
+	case info.Unit != faulttable.Nanoseconds:
 		return info.MaxAmount / 4
 	case info.OnStore():
 		return int64(timing.StoreShift(lease))
-	case info.Impact != fault.Skews:
+	case info.Impact != faulttable.Skews:
 		return int64(timing.Latency(lease))
-	case info.Span == fault.Instant:
+	case info.Span == faulttable.Instant:
 		return int64(timing.LeaderClockShift(lease))
 	}
 	// A temporary offset sets the clock behind. A clock that was set ahead would jump back when the
@@ -55,7 +57,7 @@ func Amount(info fault.Info, lease time.Duration) int64 {
 // disconnect, a restart of the server or a failover does. Such a fault does its harm however short it
 // is, so it is probed twice: briefly, and for a long time with the reaction script.Long.
 func BreaksConnections(f fault.Fault) bool {
-	return f.Span() == fault.Recovering && f.Impact() != fault.Kills
+	return faultinfo.Span(f) == faulttable.Recovering && faultinfo.Impact(f) != faulttable.Kills
 }
 
 // Validate returns an error if p cannot be played with an application. The script must be InTurn or

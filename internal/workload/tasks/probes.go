@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -60,7 +61,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 	}
 	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
-		info := fault.Describe(effect)
+		info := faulttable.Describe(effect)
 		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: replica.Amount(info, lease)}
 		if info.OnStore() && live.Lacks(nil).Check(f) == nil {
 			probes = append(probes, probesAtTime(f, script.Point{Step: replica.Server}, lease)...)
@@ -91,7 +92,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 // without a restart; see StaysDown. A partition of an idle replica is tried with and without the
 // reaction resets.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
-	f.Every = fault.Describe(f.Effect).OnMessage()
+	f.Every = faulttable.Describe(f.Effect).OnMessage()
 	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
 	other := p
 	switch {

@@ -12,6 +12,8 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -173,7 +175,7 @@ func (g *group) disturbTask() {
 	// By default, a fault lasts until the victim's claims have expired and others could take its
 	// tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
-	case !g.Fired(), f.Instant():
+	case !g.Fired(), faultinfo.Instant(f):
 		// The fault has not fired, or is over already.
 	case g.probe.Reaction == replica.Terminated:
 		// The victim is waiting for a delayed reply. Send SIGTERM, and give the victim's signal
@@ -182,7 +184,7 @@ func (g *group) disturbTask() {
 		g.Inject(fault.Fault{Effect: fault.Terminate, Target: victim.Index()}, nil)()
 		g.Wait(2 * limits.WorkSlack)
 		fallthrough
-	case f.Impact() == fault.Kills:
+	case faultinfo.Impact(f) == faulttable.Kills:
 		end()
 		g.Wait(limits.TaskMargin(g.Params()))
 		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
@@ -191,7 +193,7 @@ func (g *group) disturbTask() {
 	case g.probe.Reaction == resets:
 		g.Inject(fault.Fault{Effect: fault.Disconnect, Target: victim.Index()}, nil)()
 		g.Wait(lasts)
-	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
+	case faultinfo.Impact(f) == faulttable.Skews && g.probe.Point.Step == Ack:
 		delayed := false
 		for range races {
 			delayed = g.delayNextAck() || delayed
@@ -256,7 +258,7 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 	for range sampleTasks {
 		victim = g.nextTaker(g.Replicas()...)
 		switch {
-		case f.Impact() == fault.Skews:
+		case faultinfo.Impact(f) == faulttable.Skews:
 			// Only the first replica has a clock that can be set. Wait until that replica begins a
 			// task, because a job has no process whose clock could be set between its runs.
 			victim = g.Replicas()[script.Victim]
@@ -271,7 +273,7 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		}
 		// Keep the victim from being restarted while the fault lasts. If the fault waits for a
 		// request, the victim must run until then, and its Crash method prevents the restart.
-		if f.Impact() == fault.Kills && !f.AtRequest() {
+		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
 		g.SetFired(false)

@@ -14,8 +14,9 @@ import (
 	"sort"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // deriveExpiries computes the Bounds of every grant. A grant may end without being released in
@@ -378,7 +379,7 @@ func OrForever(d time.Duration) time.Duration {
 // record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpFault && e.Fault.Impact() == fault.BreaksContract {
+		if e := &x.Events[i]; e.Op == history.OpFault && faultinfo.Impact(*e.Fault) == faulttable.BreaksContract {
 			for _, l := range x.Locks {
 				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.Time()), e.Time())
 			}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
@@ -109,7 +109,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
-		case inDoubt || f.Impact() != fault.Delays || f.To-f.From >= p.RequestTimeout:
+		case inDoubt || f.Impact() != faulttable.Delays || f.To-f.From >= p.RequestTimeout:
 			// f was brief, but may have made a request fail. A delay below the timeout does not.
 			how = despiteBriefFaults
 		}

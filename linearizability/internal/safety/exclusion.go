@@ -13,8 +13,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
@@ -242,7 +242,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	// A delayed message excuses only a single unit of work, because the replica keeps running and
 	// can check its lease before the next unit.
 	for _, f := range p.Faults {
-		delays := f.Impact() == fault.Delays && f.Target == h.Client
+		delays := f.Impact() == faulttable.Delays && f.Target == h.Client
 		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
 			first = min(first, f.From)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -72,7 +73,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	// request may have freed the lock, so that the retry finds it gone.
 	explains := func(f timeline.Fault) bool {
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
-		return !p.IsBrief(f) && f.Impact() != fault.Skews || duringRelease
+		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
 	switch {

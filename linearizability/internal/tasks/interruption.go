@@ -8,6 +8,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -38,7 +40,7 @@ func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before t
 		switch {
 		case !f.Hits(r.Process.Client), harmless(p, f):
 			return false
-		case f.Impact() == fault.Kills:
+		case f.Impact() == faulttable.Kills:
 			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
 			return has.Overlaps(f.From, f.From)
 		case isolates(f) && f.From < has.From && r.From < f.To:
@@ -53,7 +55,7 @@ func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before t
 // harmless reports whether a correct queue neither repeats nor loses a task because of f. That is
 // true of a replica's wrong clock, and of a delay that leaves time to renew a claim.
 func harmless(p *timeline.Pass, f timeline.Fault) bool {
-	return f.Impact() == fault.Skews || f.Impact() == fault.Delays && p.IsBrief(f)
+	return f.Impact() == faulttable.Skews || f.Impact() == faulttable.Delays && p.IsBrief(f)
 }
 
 // stalled reports whether a long stall of the host overlaps the time between from and to. A long
@@ -91,7 +93,7 @@ func mayBeDropped(p *timeline.Pass, t *history.Task, before time.Duration) bool 
 // by losing a write.
 func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Impact() == fault.BreaksContract && f.Overlaps(from, to)
+		return f.Impact() == faulttable.BreaksContract && f.Overlaps(from, to)
 	})
 }
 
@@ -100,6 +102,6 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 // injects the other faults.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.OfServer() && f.Fault.Span() == fault.Recovering && f.Overlaps(at-limits.WorkSlack, at)
+		return f.OfServer() && faultinfo.Span(f.Fault) == faulttable.Recovering && f.Overlaps(at-limits.WorkSlack, at)
 	})
 }

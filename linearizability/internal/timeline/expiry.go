@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -114,9 +115,9 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	for _, f := range p.Faults {
 		switch {
 		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known): // f does not affect h
-		case f.Impact() == fault.Cuts, f.Impact() == fault.Outage:
+		case f.Impact() == faulttable.Cuts, f.Impact() == faulttable.Outage:
 			first = min(first, f.From)
-		case f.Impact() == fault.Delays && f.To-f.From > p.RequestTimeout:
+		case f.Impact() == faulttable.Delays && f.To-f.From > p.RequestTimeout:
 			first = min(first, f.From+p.RequestTimeout)
 		}
 	}
@@ -135,7 +136,7 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	// A fault that was active during the acquire counts from its start, which may precede the
 	// grant.
 	for _, f := range t.Faults {
-		if f.Impact() == fault.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
+		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
 			first = min(first, f.From)
 		}
 	}

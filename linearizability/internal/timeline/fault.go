@@ -6,6 +6,8 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -22,6 +24,9 @@ type Fault struct {
 	Began, Ended int
 }
 
+// Impact returns what the fault means for the promises of a lock.
+func (f Fault) Impact() faulttable.Impact { return faultinfo.Impact(f.Fault) }
+
 // OfServer reports whether f is a fault of the server, which hits every client.
 func (f Fault) OfServer() bool { return f.Target == fault.Store }
 
@@ -29,7 +34,9 @@ func (f Fault) OfServer() bool { return f.Target == fault.Store }
 func (f Fault) Hits(client int) bool { return f.Target == client || f.OfServer() }
 
 // OfNetwork reports whether f loses or delays messages.
-func (f Fault) OfNetwork() bool { return f.Impact() == fault.Cuts || f.Impact() == fault.Delays }
+func (f Fault) OfNetwork() bool {
+	return f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Delays
+}
 
 // IsBrief reports whether f is a network fault that was short enough to leave a holder time to
 // renew its lease afterwards.
@@ -124,7 +131,7 @@ func (t *Timeline) WithRecovery(f Fault) index.Span {
 	case f.OfServer():
 		// A client's connection pool may still have connections that the fault has broken.
 		f.To += limits.StartupTime
-	case t.Profile.Session && (f.OfNetwork() || f.Impact() == fault.Pauses):
+	case t.Profile.Session && (f.OfNetwork() || f.Impact() == faulttable.Pauses):
 		// The lease belongs to a session, which may still expire because it missed heartbeats
 		// during the fault.
 		f.To += t.Expiry
@@ -135,7 +142,7 @@ func (t *Timeline) WithRecovery(f Fault) index.Span {
 // Pauses returns the times in which a fault kept the client from running.
 func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 	for _, f := range t.Faults {
-		if f.Impact() == fault.Pauses && f.Target == client {
+		if f.Impact() == faulttable.Pauses && f.Target == client {
 			pauses = append(pauses, f.Span)
 		}
 	}
@@ -174,7 +181,7 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	for _, f := range p.Faults {
 		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)
-		} else if f.Impact() == fault.Outage {
+		} else if f.Impact() == faulttable.Outage {
 			outages = append(outages, f.Span)
 		}
 	}

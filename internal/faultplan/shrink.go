@@ -1,8 +1,12 @@
-package fault
+package faultplan
 
 import (
 	"slices"
 	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Shrink returns a minimal plan for which stillFails returns true: as few faults as it can find,
@@ -21,7 +25,7 @@ import (
 //
 // The given plan is returned unchanged if it is invalid even when sorted, if it does
 // not fail, or if budget is not positive.
-func Shrink(plan Plan, budget int, stillFails func(Plan) bool) Plan {
+func Shrink(plan fault.Plan, budget int, stillFails func(fault.Plan) bool) fault.Plan {
 	s := &shrinker{
 		limits: tightLimits(plan),
 		budget: budget,
@@ -44,7 +48,7 @@ func Shrink(plan Plan, budget int, stillFails func(Plan) bool) Plan {
 }
 
 // tightLimits returns the narrowest limits within which plan can be valid.
-func tightLimits(plan Plan) Limits {
+func tightLimits(plan fault.Plan) Limits {
 	var l Limits
 	for _, f := range plan {
 		// If Target+1 overflows, the plan fails validation.
@@ -57,17 +61,17 @@ func tightLimits(plan Plan) Limits {
 type shrinker struct {
 	limits Limits
 	budget int
-	fails  func(Plan) bool
+	fails  func(fault.Plan) bool
 	seen   map[string]bool
 	// best is the simplest plan that failed. Its faults keep their indexes while they are modified,
 	// so it may be unsorted.
-	best    Plan
+	best    fault.Plan
 	changed bool
 }
 
 // accept tries a plan and makes it the best one if it fails. A plan that was
 // tried before is not run again.
-func (s *shrinker) accept(candidate Plan) bool {
+func (s *shrinker) accept(candidate fault.Plan) bool {
 	sorted := slices.Clone(candidate)
 	Sort(sorted)
 	text := sorted.String()
@@ -98,7 +102,7 @@ func (s *shrinker) dropFaults() {
 }
 
 // alter tries the best plan with one fault changed.
-func (s *shrinker) alter(i int, change func(*Fault)) bool {
+func (s *shrinker) alter(i int, change func(*fault.Fault)) bool {
 	candidate := slices.Clone(s.best)
 	change(&candidate[i])
 	return s.accept(candidate)
@@ -107,30 +111,30 @@ func (s *shrinker) alter(i int, change func(*Fault)) bool {
 // simplify changes the numbers of one fault.
 func (s *shrinker) simplify(i int) {
 	was := s.best[i]
-	reduce := func(current, least int64, steps []int64, set func(*Fault, int64)) {
-		lower(current, least, steps, func(n int64) bool { return s.alter(i, func(f *Fault) { set(f, n) }) })
+	reduce := func(current, least int64, steps []int64, set func(*fault.Fault, int64)) {
+		lower(current, least, steps, func(n int64) bool { return s.alter(i, func(f *fault.Fault) { set(f, n) }) })
 	}
-	shorten := func(f *Fault, d int64) { f.Duration = time.Duration(d) }
-	if was.Span() == Lasting {
+	shorten := func(f *fault.Fault, d int64) { f.Duration = time.Duration(d) }
+	if faultinfo.Span(was) == faulttable.Lasting {
 		least := minDuration(int64(was.Duration))
 		reduce(int64(was.Duration), least, timeSteps(), shorten)
-		reduce(int64(s.best[i].Duration), least, timeSteps(), func(f *Fault, d int64) {
+		reduce(int64(s.best[i].Duration), least, timeSteps(), func(f *fault.Fault, d int64) {
 			f.Start, f.Duration = f.End()-time.Duration(d), time.Duration(d)
 		})
 	} else { // it takes effect at its start, so a later start is no simpler
 		reduce(int64(was.Duration), 0, timeSteps(), shorten)
 	}
 	size, least, steps := max(was.Amount, -was.Amount), int64(1), countSteps()
-	if Describe(was.Effect).Unit == Nanoseconds {
+	if faulttable.Describe(was.Effect).Unit == faulttable.Nanoseconds {
 		least, steps = minDuration(size), timeSteps()
 	}
-	reduce(size, least, steps, func(f *Fault, n int64) { f.Amount = was.Amount / size * n })
-	random := was.Chance != 0 && was.Chance != certain
-	if random && !s.alter(i, func(f *Fault) { f.Chance = certain }) {
-		reduce(was.Chance, 1, countSteps(), func(f *Fault, n int64) { f.Chance = n })
+	reduce(size, least, steps, func(f *fault.Fault, n int64) { f.Amount = was.Amount / size * n })
+	random := was.Chance != 0 && was.Chance != faulttable.Certain
+	if random && !s.alter(i, func(f *fault.Fault) { f.Chance = faulttable.Certain }) {
+		reduce(was.Chance, 1, countSteps(), func(f *fault.Fault, n int64) { f.Chance = n })
 	}
-	reduce(int64(was.Idle), 0, timeSteps(), func(f *Fault, d int64) { f.Idle = time.Duration(d) })
-	reduce(int64(was.Nth), 1, countSteps(), func(f *Fault, n int64) { f.Nth = int(n) })
+	reduce(int64(was.Idle), 0, timeSteps(), func(f *fault.Fault, d int64) { f.Idle = time.Duration(d) })
+	reduce(int64(was.Nth), 1, countSteps(), func(f *fault.Fault, n int64) { f.Nth = int(n) })
 	s.roundStart(i)
 }
 
@@ -138,7 +142,7 @@ func (s *shrinker) simplify(i int) {
 func (s *shrinker) roundStart(i int) {
 	start := int64(s.best[i].Start)
 	move := func(to int64) bool {
-		return s.alter(i, func(f *Fault) { f.Start = time.Duration(to) })
+		return s.alter(i, func(f *fault.Fault) { f.Start = time.Duration(to) })
 	}
 	if start == 0 || move(0) {
 		return

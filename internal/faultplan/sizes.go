@@ -1,6 +1,12 @@
-package fault
+package faultplan
 
-import "time"
+import (
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+)
 
 // maxWholeRunPerMille is the highest probability for a fault that lasts for the whole run.
 const maxWholeRunPerMille = 300
@@ -99,12 +105,12 @@ func scalePPM(d time.Duration, ppm int64) time.Duration {
 }
 
 // duration draws a Duration that is valid for f and fits in the run.
-func (z sizes) duration(draw source, f Fault) time.Duration {
+func (z sizes) duration(draw source, f fault.Fault) time.Duration {
 	until := z.Until
-	switch f.Span() {
-	case Instant:
+	switch faultinfo.Span(f) {
+	case faulttable.Instant:
 		return 0
-	case Recovering:
+	case faulttable.Recovering:
 		if draw.oneIn(5) {
 			return 0
 		}
@@ -120,22 +126,22 @@ func (z sizes) duration(draw source, f Fault) time.Duration {
 }
 
 // resize draws the Amount, Chance or Idle of a fault whose Duration is set.
-func (z sizes) resize(draw source, f *Fault) {
-	switch info := Describe(f.Effect); {
+func (z sizes) resize(draw source, f *fault.Fault) {
+	switch info := faulttable.Describe(f.Effect); {
 	case f.Chance != 0:
 		f.Chance = z.chance(draw, f.Duration)
-	case info.Unit == PerMille:
+	case info.Unit == faulttable.PerMille:
 		f.Amount = z.chance(draw, f.Duration)
-	case info.Unit == PartsPerMillion:
+	case info.Unit == faulttable.PartsPerMillion:
 		f.Amount = z.rate(draw)
-	case info.Range == shifts():
+	case info.IsShift():
 		f.Amount = z.shift(draw)
-	case info.Unit == Nanoseconds && info.Impact == Delays:
+	case info.Unit == faulttable.Nanoseconds && info.Impact == faulttable.Delays:
 		f.Amount = min(info.MaxAmount, int64(z.latency(draw, f.Duration)))
-	case info.Unit == Nanoseconds:
+	case info.Unit == faulttable.Nanoseconds:
 		f.Amount = min(info.MaxAmount, int64(z.delay(draw)))
 	case f.Moment != "":
-		f.Idle = min(time.Duration(maxDelay), z.idle(draw))
+		f.Idle = min(time.Duration(faulttable.MaxDelay), z.idle(draw))
 	}
 }
 
@@ -187,7 +193,7 @@ func (z sizes) idle(draw source) time.Duration {
 
 // chance draws a probability for a fault of duration d, with a bias toward certainty.
 func (z sizes) chance(draw source, d time.Duration) int64 {
-	n := int64(certain)
+	n := int64(faulttable.Certain)
 	switch draw.below(4) {
 	case 1:
 		n = 1 + draw.below(20)
@@ -243,7 +249,7 @@ func (z sizes) shift(draw source) int64 {
 	default:
 		d = z.around(draw, z.TTL*time.Duration(1+draw.below(4)))
 	}
-	n := min(int64(d), maxShift)
+	n := min(int64(d), faulttable.MaxShift)
 	if draw.oneIn(2) {
 		return -n
 	}
@@ -251,7 +257,7 @@ func (z sizes) shift(draw source) int64 {
 }
 
 // maxRate returns the largest drift that the lock tolerates.
-func (z sizes) maxRate() int64 { return min(z.MaxClockDriftPPM, -minRate) }
+func (z sizes) maxRate() int64 { return min(z.MaxClockDriftPPM, -faulttable.MinRate) }
 
 // rate returns the configured clock rate, or draws one within the lock's tolerance, biased toward
 // the extremes.

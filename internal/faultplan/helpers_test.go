@@ -1,10 +1,14 @@
-package fault
+package faultplan
 
 import (
 	"hash/fnv"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // seeded is a Chooser with an independent splitmix64 generator per stream.
@@ -41,33 +45,35 @@ func (d rapidChooser) Choose(stream string, n uint64) uint64 {
 }
 
 // drawFault draws any fault that is valid on its own.
-func drawFault(t *rapid.T) Fault {
-	info := Describe(rapid.SampledFrom(Effects()).Draw(t, "kind"))
-	f := rapid.SampledFrom(Forms(info.Effect)).Draw(t, "form")
-	if f.Target != Store {
+func drawFault(t *rapid.T) fault.Fault {
+	effect := rapid.SampledFrom(fault.Effects()).Draw(t, "kind")
+	info := faulttable.Describe(effect)
+	f := rapid.SampledFrom(faultinfo.Forms(effect)).Draw(t, "form")
+	if f.Target != fault.Store {
 		f.Target = rapid.IntMin(0).Draw(t, "target")
 	}
 	f.Start = time.Duration(rapid.Int64Min(0).Draw(t, "start"))
 	room := int64(1<<63-1) - int64(f.Start)
-	switch f.Span() {
-	case Lasting:
+	switch faultinfo.Span(f) {
+	case faulttable.Lasting:
 		if room == 0 {
 			f.Start--
 			room++
 		}
 		f.Duration = time.Duration(rapid.Int64Range(1, room).Draw(t, "duration"))
-	case Recovering:
+	case faulttable.Recovering:
 		f.Duration = time.Duration(rapid.Int64Range(0, room).Draw(t, "duration"))
 	}
-	if info.Unit != NoUnit {
+	if info.Unit != faulttable.NoUnit {
 		f.Amount = rapid.Int64Range(info.MinAmount, info.MaxAmount).
 			Filter(func(n int64) bool { return n != 0 || info.MinAmount == 0 }).Draw(t, "amount")
 	}
-	if info.byClass || f.AtRequest() {
-		f.Class = rapid.SampledFrom(append(classes(), AllRequests)).Draw(t, "ops")
+	if info.ByClass || f.AtRequest() {
+		classes := []fault.Class{fault.Reads, fault.Writes, fault.Waits, fault.LockRequests, fault.WorkRequests, fault.ChosenRequests, fault.AllRequests}
+		f.Class = rapid.SampledFrom(classes).Draw(t, "ops")
 	}
 	if f.Chance > 0 {
-		f.Chance = rapid.Int64Range(0, certain).Draw(t, "chance")
+		f.Chance = rapid.Int64Range(0, faulttable.Certain).Draw(t, "chance")
 		f.Every = f.Chance == 0
 	}
 	if f.Nth > 0 {
@@ -79,11 +85,16 @@ func drawFault(t *rapid.T) Fault {
 // fullConfig returns a configuration that supports every kind.
 func fullConfig() GenerateConfig {
 	return GenerateConfig{
-		Effects:          Effects(),
+		Effects:          fault.Effects(),
 		Clients:          5,
 		Until:            2 * time.Minute,
 		TTL:              10 * time.Second,
 		RequestTimeout:   10 * time.Second / 6,
 		MaxClockDriftPPM: 1000,
 	}
+}
+
+// makeFault returns a fault with the given fields. It keeps the rows of tables short.
+func makeFault(e fault.Effect, target int, t fault.Trigger, d time.Duration, amount int64) fault.Fault {
+	return fault.Fault{Effect: e, Target: target, Trigger: t, Duration: d, Amount: amount}
 }

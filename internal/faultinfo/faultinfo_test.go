@@ -1,0 +1,61 @@
+package faultinfo
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faulttable"
+)
+
+func TestEffectTable(t *testing.T) {
+	seen := make(map[fault.Effect]bool)
+	groups := make(map[faulttable.Group]bool)
+	for _, g := range faulttable.Groups() {
+		groups[g] = true
+	}
+	for _, k := range fault.Effects() {
+		info := faulttable.Describe(k)
+		if info.Name != string(k) || seen[k] {
+			t.Errorf("%s: described as %q, seen before: %v", k, info.Name, seen[k])
+		}
+		seen[k] = true
+		if !groups[info.Group] {
+			t.Errorf("%s: unknown group %q", k, info.Group)
+		}
+		if info.Summary == "" || strings.ContainsAny(info.Summary, "\n") || strings.HasSuffix(info.Summary, ".") {
+			t.Errorf("%s: summary %q is not one line without a full stop", k, info.Summary)
+		}
+		if len(Forms(k)) == 0 || info.Impact == 0 {
+			t.Errorf("%s has no form or no impact", k)
+		}
+		for _, f := range Forms(k) {
+			if back, err := fault.ParseFault(f.String()); err != nil || back != f {
+				t.Errorf("%s is read back as %s: %v", f, back, err)
+			}
+			if Noun(f) == "" || Begins(f) == "" || strings.Contains(Begins(f)+Ends(f), "{") {
+				t.Errorf("%s has the words %q, %q, %q", f, Noun(f), Begins(f), Ends(f))
+			}
+		}
+		if (info.Unit == faulttable.NoUnit) != (info.MaxAmount == 0) || info.MinAmount > info.MaxAmount {
+			t.Errorf("%s: unit %q with amounts from %d to %d", k, info.Unit, info.MinAmount, info.MaxAmount)
+		}
+	}
+	if faulttable.Describe("weather").Name != "" {
+		t.Error("an effect that does not exist is described")
+	}
+}
+
+func TestWords(t *testing.T) {
+	for line, want := range map[string]string{
+		"lose-reply c0 lock every":     "gets no reply to its lock's requests; is served again",
+		"error-reply c0 nth=2":         "gets an error for a request; ",
+		"error-reply store reads 2.5%": "rejects 2.5% of its reads; serves requests again",
+		"clock-offset c0 -3s":          "has its wall clock set 3s back; has its wall clock set right",
+	} {
+		f, err := fault.ParseFault(line)
+		if got := Begins(f) + "; " + Ends(f); err != nil || got != want {
+			t.Errorf("%s: %q, %v", line, got, err)
+		}
+	}
+}

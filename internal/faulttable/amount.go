@@ -1,0 +1,122 @@
+package faulttable
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Range has the unit and the inclusive bounds of an Amount, which may be 0 only if MinAmount is.
+type Range struct {
+	Unit                 Unit
+	MinAmount, MaxAmount int64
+}
+
+func shifts() Range { return Range{Nanoseconds, -MaxShift, MaxShift} }
+func delays() Range { return Range{Nanoseconds, 1, MaxDelay} }
+
+// Unit is the unit of an Amount.
+type Unit string
+
+// The units.
+const (
+	NoUnit          Unit = ""
+	Nanoseconds     Unit = "ns"
+	PartsPerMillion Unit = "ppm"
+	PerMille        Unit = "permille"
+)
+
+const (
+	// MaxShift bounds offsets and jumps, so that those of a run add up without overflow.
+	MaxShift = 10 * 365 * 24 * int64(time.Hour)
+	// MaxDelay bounds delays and ages.
+	MaxDelay = 24 * int64(time.Hour)
+	// A clock may run at 0.01 to 11 times true speed.
+	MinRate, MaxRate = -990_000, 10_000_000
+	// Certain is a probability of one.
+	Certain = 1000
+)
+
+// IsShift reports whether the amount is the error of a wall clock, which may have either sign.
+func (r Range) IsShift() bool { return r == shifts() }
+
+// Format returns an amount with its unit, and with its sign if it can have either.
+func (r Range) Format(n int64) string {
+	sign := ""
+	if r.MinAmount < 0 && n > 0 {
+		sign = "+"
+	}
+	switch r.Unit {
+	case Nanoseconds:
+		return sign + time.Duration(n).String()
+	case PerMille:
+		return Percent(n)
+	}
+	return sign + strconv.FormatInt(n, 10) + string(r.Unit)
+}
+
+// Percent formats a probability per mille, so that 25 is "2.5%".
+func Percent(perMille int64) string {
+	return strings.TrimSuffix(fmt.Sprintf("%d.%d", perMille/10, perMille%10), ".0") + "%"
+}
+
+// Bounds describes the valid amounts, for an error message.
+func (r Range) Bounds() string {
+	bounds := r.Format(r.MinAmount) + " to " + r.Format(r.MaxAmount)
+	switch {
+	case r.Unit == NoUnit:
+		return "none"
+	case r.MinAmount < 0:
+		return bounds + ", but not 0"
+	}
+	return bounds
+}
+
+// Parse parses an amount in this unit. Without a unit it parses a duration.
+func (u Unit) Parse(word string) (int64, error) {
+	switch u {
+	case PartsPerMillion:
+		return ParseRate(word)
+	case PerMille:
+		return parseDecimal(word, "%", 1)
+	}
+	d, err := time.ParseDuration(word)
+	return int64(d), err
+}
+
+// ParseRate parses a clock drift in percent or parts per million and returns parts per million:
+// "+5%" is 50000, "-200ppm" is -200, "0.02%" is 200. It rejects fractions of a ppm and rates that
+// are out of range for a clock fault.
+func ParseRate(s string) (int64, error) {
+	unit, places := "%", 4
+	if strings.HasSuffix(s, "ppm") {
+		unit, places = "ppm", 0
+	} else if !strings.HasSuffix(s, unit) && s != "0" {
+		return 0, fmt.Errorf("%q is not a rate, such as +5%% or -200ppm", s)
+	}
+	n, err := parseDecimal(s, unit, places)
+	if n < MinRate || n > MaxRate {
+		return 0, fmt.Errorf("rate %q is out of range (%dppm to %+dppm)", s, MinRate, MaxRate)
+	}
+	return n, err
+}
+
+// parseDecimal parses a number with a unit, and returns it times 10^places. It never rounds.
+func parseDecimal(s, unit string, places int) (int64, error) {
+	if s == "0" { // the same in every unit
+		return 0, nil
+	}
+	number, hasUnit := strings.CutSuffix(s, unit)
+	whole, fraction, _ := strings.Cut(number, ".")
+	fraction = strings.TrimRight(fraction, "0")
+	if len(fraction) > places {
+		return 0, fmt.Errorf("%q has too many decimal places", s)
+	}
+	n, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", places-len(fraction)), 10, 64)
+	lacksDigits := strings.Trim(whole, "+-") == "" || strings.HasSuffix(number, ".")
+	if err != nil || !hasUnit || lacksDigits {
+		return 0, fmt.Errorf("%q is not a decimal number with the unit %q", s, unit)
+	}
+	return n, nil
+}

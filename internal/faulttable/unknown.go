@@ -1,0 +1,55 @@
+package faulttable
+
+import (
+	"fmt"
+	"strings"
+)
+
+// UnknownWord returns a one-line error that lists the accepted words.
+func UnknownWord(what, word string, accepted []string) error {
+	hint := ""
+	if near := nearest(word, accepted); near != "" {
+		hint = fmt.Sprintf("; did you mean %q?", near)
+	}
+	return fmt.Errorf("unknown %s %q%s (accepted: %s)", what, word, hint, strings.Join(accepted, ", "))
+}
+
+// Unknown returns the error for an effect that is not in the table.
+func Unknown[E ~string](effect E) error { return UnknownWord("effect", string(effect), Names()) }
+
+// nearest returns the first word with the smallest edit distance to given, or "" if more than half
+// of given would have to change.
+func nearest(given string, words []string) string {
+	const longest = 64 // longer input is not a typo
+	if given == "" || len(given) > longest {
+		return ""
+	}
+	best, fewest := "", len(given)/2+1
+	for _, word := range words {
+		if d := editDistance(given, word); d < fewest {
+			best, fewest = word, d
+		}
+	}
+	return best
+}
+
+// editDistance returns the Levenshtein distance between a and b, in bytes.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			replace := diagonal
+			if a[i] != b[j] {
+				replace++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(replace, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
