@@ -37,7 +37,7 @@ func (c Contract) Validate() error {
 	if !slices.Contains([]LeaseKind{"", Fixed, Renewed, Connection, Permanent}, c.Lease) {
 		return fmt.Errorf("unknown kind of lease %q: must be fixed, renewed, connection or permanent", c.Lease)
 	}
-	return c.Delivery.Validate()
+	return c.Delivery.validate()
 }
 
 // String describes c in English, as in "a fixed lease that the threads of a client share".

@@ -116,8 +116,8 @@ type Failure struct {
 	NotApplied bool `json:"not_applied,omitzero"`
 }
 
-// MaxClients is the maximum number of clients. It bounds the memory needed for a corrupt file.
-const MaxClients = 1 << 20
+// maxClients is the maximum number of clients. It bounds the memory needed for a corrupt file.
+const maxClients = 1 << 20
 
 // maxLockLen is the maximum length of a lock name in bytes.
 const maxLockLen = 1 << 10
@@ -145,12 +145,12 @@ func (e *Event) Validate() error {
 		return fmt.Errorf("client %d is not the target of the fault %q", e.Client, e.Fault)
 	case misplaced != "":
 		return fmt.Errorf("%v %v: %s must not be set", e.Op, e.Phase, misplaced)
-	case e.Holder != nil && uint(*e.Holder) >= MaxClients:
+	case e.Holder != nil && uint(*e.Holder) >= maxClients:
 		return fmt.Errorf("holder %d is out of range", *e.Holder)
 	}
 	return cmp.Or(
 		inRange("time", e.At, 0, maxTime),
-		inRange("client", e.Client, 0, MaxClients-1),
+		inRange("client", e.Client, 0, maxClients-1),
 		inRange("process", e.Process, 0, math.MaxInt32),
 		inRange("mode", int(e.Mode), 0, int(Shared)),
 		inRange("grant", e.Grant, 0, math.MaxInt32),

@@ -7,7 +7,7 @@ type Op uint8
 
 // The operations of a history.
 const (
-	OpInvalid Op = iota
+	opInvalid Op = iota
 	// OpAcquire requests the lock: invoke, then ok (granted, with Token and Grant), fail
 	// (definitely not granted; Holder is the current holder, if the lock reported one) or info
 	// (outcome unknown).
@@ -106,7 +106,7 @@ var ops = [...]struct {
 	phases phaseSet
 	needs  reference
 }{
-	OpInvalid:   {name: "invalid"},
+	opInvalid:   {name: "invalid"},
 	OpAcquire:   {"acquire", anyPhase, aLock},
 	OpRenew:     {"renew", anyPhase, aGrant},
 	OpRelease:   {"release", anyPhase, aGrant},

@@ -120,13 +120,13 @@ func (p *Params) Validate() error {
 		checkDurations("", reflect.ValueOf(*p), Forever),
 		inRange("max_clock_drift_ppm", p.MaxClockDriftPPM, 0, 999_999),
 		inRange("liveness_ttls", int64(p.LivenessTTLs), 0, min(1e6, maxTime/max(1, int64(p.TTL)))),
-		inRange("clients", p.Clients, 0, MaxClients),
+		inRange("clients", p.Clients, 0, maxClients),
 	)
 	for _, i := range p.Paused {
-		err = cmp.Or(err, inRange("paused client", i.Client, 0, MaxClients-1))
+		err = cmp.Or(err, inRange("paused client", i.Client, 0, maxClients-1))
 	}
 	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials) {
-		err = cmp.Or(err, inRange("client", i.Client, AllClients, MaxClients-1), checkOrder("interval", i.From, i.To))
+		err = cmp.Or(err, inRange("client", i.Client, AllClients, maxClients-1), checkOrder("interval", i.From, i.To))
 	}
 	for _, s := range p.Stalls {
 		err = cmp.Or(err, checkOrder("stall", s.From, s.To))

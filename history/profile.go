@@ -78,34 +78,10 @@ func (m Profile) Validate() error {
 	return checkDurations("profile:", reflect.ValueOf(m), maxProfileTime)
 }
 
-// HasDeadline reports whether the leases of the client with an index are known to have a deadline.
-func (m Profile) HasDeadline(client int) bool {
-	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
-}
-
 // Stalled returns for how long the host stalled between two true times.
 func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
 	for _, s := range p.Stalls {
 		sum += max(0, min(s.To, to)-max(s.From, from))
 	}
 	return sum
-}
-
-// Progress returns a function that must be called with each event in turn, and reports whether that shows the
-// application making progress. A unit of work does. So does the successful exit of a job that has nothing left to do: one
-// of its processes has worked for at least half of its usual length, and so may have finished.
-func (w Work) Progress() func(Event) bool {
-	began, done := map[int]int64{}, false // by client, the first unit of its process
-	return func(e Event) bool {
-		switch first, works := began[e.Client]; {
-		case e.Op == OpStart:
-			delete(began, e.Client)
-		case e.Op == OpWork && !works:
-			began[e.Client] = e.At
-		case e.Op == OpExit && works:
-			done = done || e.Phase == OK || e.At-first >= int64(w.Once)/2
-		}
-		finished := w.Once > 0 && done && e.is(okOnly, OpExit)
-		return e.Op == OpWork || e.is(invokeOnly, OpTask) || finished
-	}
 }

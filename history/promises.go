@@ -152,14 +152,6 @@ type Cleanup struct {
 	RevivesWriters bool `json:"revives_writers,omitzero"`
 }
 
-// Revives reports whether a late request may bring back a holder in the given mode.
-func (c Cleanup) Revives(mode Mode) bool {
-	if mode == Shared {
-		return c.RevivesReaders
-	}
-	return c.RevivesWriters
-}
-
 var releaseProofNames = [...]string{"nothing", "gone", "held"}
 
 func (r ReleaseProof) String() string {
@@ -196,11 +188,11 @@ func (p *Promises) Validate() error {
 	}
 	return cmp.Or(
 		checkDurations("promises:", reflect.ValueOf(*p), Forever),
-		inRange("promises: holders", p.Holders, 0, MaxClients),
-		inRange("promises: wait_grants", p.WaitGrants, 0, MaxClients),
-		inRange("promises: wait_round_trips", p.WaitRoundTrips, 0, MaxClients),
-		inRange("promises: try_round_trips", p.TryRoundTrips, 0, MaxClients),
-		inRange("promises: hand_off_round_trips", p.HandOffRoundTrips, 0, MaxClients),
+		inRange("promises: holders", p.Holders, 0, maxClients),
+		inRange("promises: wait_grants", p.WaitGrants, 0, maxClients),
+		inRange("promises: wait_round_trips", p.WaitRoundTrips, 0, maxClients),
+		inRange("promises: try_round_trips", p.TryRoundTrips, 0, maxClients),
+		inRange("promises: hand_off_round_trips", p.HandOffRoundTrips, 0, maxClients),
 		inRange("promises: release", p.Release, ReleaseProvesNothing, ReleaseProvesHeld),
 	)
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
+// noOp is the open operation of a client that has none.
+const noOp history.Op = 0
+
 // simService is a small lock service with occasional bugs, and clients that call it at random. It
 // generates well-formed histories near the boundary of linearizability.
 type simService struct {
@@ -36,7 +39,7 @@ type held struct {
 type genClient struct {
 	client  int
 	process int
-	op      history.Op // open, or OpInvalid
+	op      history.Op // open, or noOp
 	mode    history.Mode
 	invoked int64
 	sent    int64
@@ -111,14 +114,14 @@ func (w *simService) event(i int, c *genClient, op history.Op, phase history.Pha
 
 func (w *simService) act(i int, c *genClient, shared int) {
 	switch {
-	case c.op == history.OpInvalid && !c.has:
+	case c.op == noOp && !c.has:
 		c.mode = history.Exclusive
 		if shared > 0 && w.chance("reads", 300*shared) {
 			c.mode = history.Shared
 		}
 		c.op, c.applied, c.invoked, c.sent = history.OpAcquire, false, w.now, w.now
 		w.event(i, c, history.OpAcquire, history.Invoke)
-	case c.op == history.OpInvalid:
+	case c.op == noOp:
 		w.actAsHolder(i, c)
 	case !c.applied:
 		w.apply(i, c)
@@ -143,7 +146,7 @@ func (w *simService) actAsHolder(i int, c *genClient) {
 		for k := range w.clients {
 			if other := &w.clients[k]; other.client == i {
 				w.newProcess(other)
-				other.has, other.op = false, history.OpInvalid
+				other.has, other.op = false, noOp
 			}
 		}
 		return
@@ -221,7 +224,7 @@ func (w *simService) tryGrant(i int, c *genClient) bool {
 // loseResponse ends the open operation with an unknown outcome. It may have taken effect.
 func (w *simService) loseResponse(i int, c *genClient) {
 	op := c.op
-	c.op = history.OpInvalid
+	c.op = noOp
 	var until int64
 	switch {
 	case op == history.OpAcquire && w.chance("lands", 500):
@@ -261,7 +264,7 @@ func reported(client int) *int {
 // respond completes the open operation.
 func (w *simService) respond(i int, c *genClient) {
 	op := c.op
-	c.op = history.OpInvalid
+	c.op = noOp
 	e := w.event(i, c, op, c.result)
 	switch {
 	case op == history.OpAcquire && c.result == history.OK:

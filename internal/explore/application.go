@@ -25,6 +25,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -134,7 +135,7 @@ func playCrash(ctx context.Context, play PlayFunc, s scenario.Scenario, hit func
 // on. That is 0 if none did. crashed is false if the victim had ceased to lead before it was killed.
 func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
-	advances := work.Progress()
+	advances := worklog.Progress(work)
 	for _, e := range h {
 		switch victim, advanced := e.Client == script.Victim, advances(e); {
 		case victim && e.Op == history.OpRequest:

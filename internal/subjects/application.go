@@ -65,7 +65,7 @@ func (a *Application) validateTasks() error {
 	case a.Task == "" && (a.Done != "" || a.Delivery != ""):
 		return errors.New("--done and --delivery need --task")
 	}
-	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done), a.Delivery.Validate())
+	return cmp.Or(validateTaskPattern("--task", a.Task), validateTaskPattern("--done", a.Done), history.Contract{Delivery: a.Delivery}.Validate())
 }
 
 func validateTaskPattern(flag, pattern string) error {

@@ -33,6 +33,7 @@ var layers = []layer{
 	{dir: "internal/faultplan", only: []string{"fault"}},
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
+	{dir: "internal/worklog", only: []string{"history"}},
 	{dir: "internal/historytest", only: []string{"fault", "history"}},
 	{dir: "internal/limits", only: []string{"history"}},
 	{dir: "linearizability", only: []string{"fault", "internal", "history", "internal/limits"}, external: true},
@@ -82,7 +83,8 @@ func layerOf(dir string) int {
 // companions lists, for a public package, the internal packages that have the operations on its types
 // which users do not need.
 var companions = map[string][]string{
-	"fault": {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
+	"fault":   {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
+	"history": {"internal/worklog"},
 }
 
 // inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for

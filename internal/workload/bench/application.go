@@ -26,6 +26,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -166,7 +167,7 @@ func (t *tally) addRedelivery(r *executor.Result) {
 // another replica first makes progress. If no other replica does, the sample counts as stuck.
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
-	advances := r.Params.Profile.Work.Progress()
+	advances := worklog.Progress(r.Params.Profile.Work)
 	for _, e := range r.History {
 		if e.Client == script.Victim && e.Op == history.OpWork {
 			last = e.At

@@ -126,7 +126,7 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 		site:     site{app: app, scenario: s, lock: fmt.Sprintf("lock-%09d", rand.IntN(1e9))},
 	}
 	g.secrets = secretsOf(app)
-	g.advances = s.Probe.Profile.Work.Progress()
+	g.advances = worklog.Progress(s.Probe.Profile.Work)
 	return g, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // A taskTracker follows the tasks of one probe.
@@ -25,7 +26,7 @@ type taskTracker struct {
 	done *regexp.Regexp
 	// log has the events so far, grouped by task, for the script to wait on. The group's lock guards
 	// it.
-	log history.TaskLog
+	log worklog.TaskLog
 }
 
 // taskID returns the ID that pattern captures in the first of the texts that it matches. It returns
@@ -111,7 +112,7 @@ func (g *group) noteTaskRequest(q wire.Request) {
 
 // tasksShow calls condition with the log of the tasks so far, and returns its result. It holds the
 // group's lock during the call, so condition may call a replica's StatusLocked, but not its Status.
-func (g *group) tasksShow(condition func(*history.TaskLog) bool) bool {
+func (g *group) tasksShow(condition func(*worklog.TaskLog) bool) bool {
 	g.Lock()
 	defer g.Unlock()
 	return condition(&g.tasks.log)

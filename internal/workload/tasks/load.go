@@ -16,6 +16,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // A load is the state of the --load command. The group's lock guards it.
@@ -56,7 +57,7 @@ func (g *group) loadMustWait() bool {
 	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
 	// load goes on once no task has been submitted or begun for this long.
 	const quiet = 2 * time.Second
-	return g.tasksShow(func(l *history.TaskLog) bool {
+	return g.tasksShow(func(l *worklog.TaskLog) bool {
 		// With the zero profile, Unfinished returns only the tasks that have not begun.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
@@ -125,7 +126,7 @@ func (g *group) learnSubmissions() {
 // candidate that also captures the ID of another task wins, because a single match may be chance. For
 // example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that candidate is
 // confirmed only if there is also a line such as "INSERT 0 2".
-func submitPattern(lines history.Events, tasks []*history.Task) *regexp.Regexp {
+func submitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
 	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {
 		var own []*regexp.Regexp // the candidates from the lines of t

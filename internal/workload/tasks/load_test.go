@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 func TestSubmitPattern(t *testing.T) {
@@ -16,12 +17,12 @@ func TestSubmitPattern(t *testing.T) {
 		{"job-1|job-2", "1 2", ""},
 	} {
 		var lines history.Events
-		var tasks []*history.Task
+		var tasks []*worklog.Task
 		for line := range strings.SplitSeq(c.output, "|") {
 			lines = append(lines, history.Event{Detail: line})
 		}
 		for id := range strings.FieldsSeq(c.begun) {
-			tasks = append(tasks, &history.Task{ID: id})
+			tasks = append(tasks, &worklog.Task{ID: id})
 		}
 		var got []string
 		pattern := submitPattern(lines, tasks)

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // sampleTasks is how many tasks are enough to show what a program usually does.
@@ -34,8 +35,8 @@ func (g *group) firstRun() {
 	g.startOthers(g.measureTasks().Every.D())
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
 	g.awaitTasks(sampleTasks)
-	ended := func(l *history.TaskLog) bool {
-		return slices.ContainsFunc(l.Tasks, func(t *history.Task) bool { return t.Done })
+	ended := func(l *worklog.TaskLog) bool {
+		return slices.ContainsFunc(l.Tasks, func(t *worklog.Task) bool { return t.Done })
 	}
 	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
 		g.Stop(g.Failure(first, "no task was done within a minute; check --done"))
@@ -61,7 +62,7 @@ func (g *group) measureTasks() (m history.Work) {
 		m.Tasks.Ignored = g.load.ignored()
 	}
 	// Measure only the first run of each task that has begun.
-	var runs []*history.TaskRun
+	var runs []*worklog.TaskRun
 	for _, t := range g.tasks.log.Tasks {
 		runs = append(runs, t.Runs[:min(1, len(t.Runs))]...)
 	}
@@ -69,7 +70,7 @@ func (g *group) measureTasks() (m history.Work) {
 		return m
 	}
 	// Find the longest time between the beginnings of two consecutive tasks, and the longest task.
-	slices.SortFunc(runs, func(a, b *history.TaskRun) int { return cmp.Compare(a.From, b.From) })
+	slices.SortFunc(runs, func(a, b *worklog.TaskRun) int { return cmp.Compare(a.From, b.From) })
 	for i, r := range runs {
 		m.Every = max(m.Every, history.Duration(r.From-runs[max(0, i-1)].From))
 		if r.To != history.Forever {
@@ -93,8 +94,8 @@ func (g *group) measureTasks() (m history.Work) {
 func (g *group) explainTasks() string {
 	g.Lock()
 	defer g.Unlock()
-	var begun []*history.Task    // the tasks that have begun
-	var repeated []*history.Task // the tasks that the same replica has begun more than once
+	var begun []*worklog.Task    // the tasks that have begun
+	var repeated []*worklog.Task // the tasks that the same replica has begun more than once
 	for _, t := range g.tasks.log.Tasks {
 		switch {
 		case t.Submissions > 1:
@@ -106,7 +107,7 @@ func (g *group) explainTasks() string {
 			continue
 		}
 		begun = append(begun, t)
-		sameReplica := func(r *history.TaskRun) bool { return r.Process.Client == t.Runs[0].Process.Client }
+		sameReplica := func(r *worklog.TaskRun) bool { return r.Process.Client == t.Runs[0].Process.Client }
 		if slices.ContainsFunc(t.Runs[1:], sameReplica) {
 			repeated = append(repeated, t)
 		}
@@ -123,12 +124,12 @@ func (g *group) explainTasks() string {
 // Redelivery returns the task that the first fault in r interrupted, and the time from the fault
 // until that task began again. The task is nil if no fault fired, or if the fault's target was not
 // running a task. The time is 0 if the task never began again.
-func Redelivery(r *executor.Result) (t *history.Task, wait time.Duration) {
+func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 	if len(r.Firings) == 0 {
 		return nil, 0
 	}
 	f := r.Firings[0]
-	t = history.Tasks(r.History).Interrupted(f.Fault.Target, f.At)
+	t = worklog.Tasks(r.History).Interrupted(f.Fault.Target, f.At)
 	if t == nil || len(t.Runs) == 1 {
 		return t, 0
 	}

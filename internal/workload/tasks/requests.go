@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // A requestKinds gives each request a kind: a name that is the same for all requests that do the same
@@ -116,17 +117,17 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 
 // measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
 // just after the given runs of tasks. m.Ends must be set already.
-func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*history.TaskRun, secrets *redact.Redactor) {
+func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*worklog.TaskRun, secrets *redact.Redactor) {
 	// reach is how close to a run a request must be to count as a part of the claim or
 	// acknowledgment.
 	const reach = 5 * limits.WorkSlack
 	// readDelay is how late a line of output may be recorded. The line that ends a task can therefore
 	// seem to come after the request that acknowledges the task.
 	const readDelay = limits.WorkSlack
-	beforeRun := func(q wire.Request, r *history.TaskRun) time.Duration { return r.From - q.Answered }
+	beforeRun := func(q wire.Request, r *worklog.TaskRun) time.Duration { return r.From - q.Answered }
 	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: secrets, withReply: true}, beforeRun)
 	slices.Reverse(claim) // the closest request before a run is the last to be sent
-	afterRun := func(q wire.Request, r *history.TaskRun) time.Duration {
+	afterRun := func(q wire.Request, r *worklog.TaskRun) time.Duration {
 		if !m.Ends {
 			// The end of the run is unknown, so count from its beginning. That still finds the
 			// acknowledgment of a short task.
@@ -143,8 +144,8 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*hi
 // first. A request is close to a run if the same replica sent it, and its distance from the run is
 // less than reach. The function distance measures the time between the two, either before or after
 // the run, and returns a negative time for a request on the other side. runs must not be empty.
-func closeRequests(requests []wire.Request, runs []*history.TaskRun, reach time.Duration, kinds *requestKinds,
-	distance func(wire.Request, *history.TaskRun) time.Duration) []string {
+func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.Duration, kinds *requestKinds,
+	distance func(wire.Request, *worklog.TaskRun) time.Duration) []string {
 	// A kind with more requests than this for each run is left out. It is probably a poll, which is
 	// sent so often that it is close to every run by chance.
 	const maxPerRun = 2

@@ -9,11 +9,12 @@ import (
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 func TestTaskRequestsAreMeasured(t *testing.T) {
 	var requests []wire.Request
-	var runs []*history.TaskRun
+	var runs []*worklog.TaskRun
 	for i := range 6 {
 		at := func(ms int) time.Duration { return time.Duration(1000*i+ms) * time.Millisecond }
 		send := func(ms int, op, arguments, reply string) {
@@ -24,7 +25,7 @@ func TestTaskRequestsAreMeasured(t *testing.T) {
 		}
 		// The log may not know a script, and the fields of a reply come in any order.
 		send(300, "EVALSHA 12ab", []string{"(pop (one) set) jobs", "jobs"}[i%2], []string{"[name mail]", "[delay 0]"}[i%2])
-		runs = append(runs, &history.TaskRun{Process: new(history.Process), From: at(310), To: at(600)})
+		runs = append(runs, &worklog.TaskRun{Process: new(worklog.Process), From: at(310), To: at(600)})
 		send(400, "EXPIRE", fmt.Sprint("job:", i+1), "1")
 		send(450, "ZRANGE", "due", "[]")
 		send(500, "ZRANGE", "due", "[mail]")

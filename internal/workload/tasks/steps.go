@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/internal/worklog"
 )
 
 // play plays the script of any probe of an application with tasks, including the first run.
@@ -135,7 +136,7 @@ func (g *group) awaitTasks(n int) {
 // last task. The wait is limited, because a replica may always be busy.
 func (g *group) awaitIdle(r *replica.Replica) {
 	m := g.probe.Profile.Work
-	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *history.TaskLog) bool {
+	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *worklog.TaskLog) bool {
 		recently := g.Now() - 2*limits.WorkSlack
 		return r.StatusLocked().Progress < recently && (!m.Tasks.Ends || l.Interrupted(r.Index(), recently) == nil)
 	})
@@ -144,7 +145,7 @@ func (g *group) awaitIdle(r *replica.Replica) {
 // poll waits until done returns true for the log of tasks, for at most limit, and reports whether
 // done did. Time in which the host stalls does not count towards the limit. done is called every
 // pollInterval, with the group locked.
-func (g *group) poll(limit time.Duration, done func(*history.TaskLog) bool) bool {
+func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool {
 	for left := g.Driver().Timer(limit); !g.tasksShow(done); g.Wait(pollInterval) {
 		if left() <= 0 || g.Stopped() != nil || g.Driver().Err() != nil {
 			return false
@@ -215,7 +216,7 @@ func (g *group) disturbTask() {
 	// If neither the profile nor --ttl says how long an interrupted task waits for another replica,
 	// this run measures that time for the later probes. Wait until the task ends or begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
-		g.poll(limits.TaskTimeout(g.Params()), func(l *history.TaskLog) bool {
+		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
 			t := l.Interrupted(victim.Index(), struck)
 			return t == nil || t.Done || len(t.Runs) > 1
 		})
@@ -306,7 +307,7 @@ func (g *group) drain() {
 	defer g.Driver().Note(history.Event{Op: history.OpDrain, Phase: history.OK})
 	idleSince := began
 	left := g.Driver().Timer(timeout)
-	drained := g.poll(rounds*timeout, func(l *history.TaskLog) bool {
+	drained := g.poll(rounds*timeout, func(l *worklog.TaskLog) bool {
 		// The timeout begins anew whenever a task of the load first begins, because until then the
 		// unfinished tasks may only have been waiting for their turn.
 		if end := l.BacklogEnd(m); end > idleSince {
@@ -316,7 +317,7 @@ func (g *group) drain() {
 		awaited := l.Unfinished(m, began)
 		// With at-most-once delivery, a task whose process has died will never finish.
 		if p.Contract.Delivery == history.AtMostOnce {
-			awaited = slices.DeleteFunc(awaited, (*history.Task).Abandoned)
+			awaited = slices.DeleteFunc(awaited, (*worklog.Task).Abandoned)
 		}
 		return len(awaited) == 0 || left() <= 0
 	})

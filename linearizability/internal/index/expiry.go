@@ -54,7 +54,11 @@ func (x *Index) deriveExpiries(p *history.Params) {
 // adds a stand-in with an unknown outcome to l.Attempts. See Call.Revived.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
-		if !p.Promises.Revives(k.Mode) || !k.Returned() {
+		revives := p.Promises.RevivesWriters
+		if k.Mode == history.Shared {
+			revives = p.Promises.RevivesReaders
+		}
+		if !revives || !k.Returned() {
 			continue
 		}
 		disturbed := slices.ContainsFunc(disturbances, func(d history.Interval) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -198,7 +199,7 @@ func workResumes(p *timeline.Pass) {
 		}
 		last = next
 	}
-	advances := p.Profile.Work.Progress()
+	advances := worklog.Progress(p.Profile.Work)
 	for i, e := range p.Index.Events {
 		if advances(e) {
 			check(e.Time())

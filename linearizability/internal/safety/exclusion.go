@@ -202,7 +202,7 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.HasReplicas():
 		return min(p.ServerFault(h), workUnderWay(p, h))
-	case p.Profile.HasDeadline(h.Client):
+	case hasDeadline(p.Profile, h.Client):
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
 	}
@@ -467,4 +467,10 @@ func noOverwrite(p *timeline.Pass) {
 				"overwrote the lease of c%d, which had %s left", held.Client, workTime(left))
 		}
 	}
+}
+
+// hasDeadline reports whether the leases of the client with the given index are known to have a
+// deadline. The clients with an odd index may run another subject, which has none.
+func hasDeadline(m *history.Profile, client int) bool {
+	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
@@ -18,7 +19,7 @@ import (
 // held returns the longest time for which the process of the run r can have owned the task t, from
 // its claim to its acknowledgment. The history shows neither of those, so the run is extended by a
 // margin at both ends, within the life of the process.
-func held(p *timeline.Pass, t *history.Task, r *history.TaskRun) index.Span {
+func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	margin := limits.TaskMargin(&p.Params)
 	claimed := r.From - margin
 	if t.Submissions > 0 { // the process may have fetched the task as soon as it was submitted
@@ -30,7 +31,7 @@ func held(p *timeline.Pass, t *history.Task, r *history.TaskRun) index.Span {
 // interrupted reports whether the process of the run r may have been kept from renewing its claim
 // on the task t, or from acknowledging t. A failure of the process, a long stall or a fault can do
 // that, if it happens while the process owns the task, and begins by the time before.
-func interrupted(p *timeline.Pass, t *history.Task, r *history.TaskRun, before time.Duration) bool {
+func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before time.Duration) bool {
 	has := held(p, t, r)
 	has.To = min(has.To, before)
 	if r.Process.Failed && r.Process.To <= has.To {
@@ -71,7 +72,7 @@ func isolates(f timeline.Fault) bool {
 
 // mayBeDropped reports whether a fault or a stall can explain why a queue with at-most-once delivery
 // has not finished the task t by the time before.
-func mayBeDropped(p *timeline.Pass, t *history.Task, before time.Duration) bool {
+func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool {
 	if len(t.Runs) > 0 {
 		return interrupted(p, t, t.Runs[0], before)
 	}

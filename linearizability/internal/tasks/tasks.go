@@ -26,6 +26,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/liveness"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -66,7 +67,7 @@ func excuse(s *verdict.Symptom, lacks string) {
 // runsOnce checks that no task begins more often than it was submitted. With at-least-once delivery,
 // each run that was interrupted excuses one further run, which is then only a limitation.
 func runsOnce(p *timeline.Pass) {
-	for _, t := range history.Tasks(p.Index.Events).Tasks {
+	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
 		allowed := max(1, t.Submissions) // a task without a recorded submission may run once
 		for n := allowed; n < len(t.Runs); n++ {
@@ -76,7 +77,7 @@ func runsOnce(p *timeline.Pass) {
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
 			// whole has the runs up to this one that nothing had interrupted when this one began.
-			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *history.TaskRun) bool {
+			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
 			switch {
@@ -101,7 +102,7 @@ func noneIsLost(p *timeline.Pass) {
 	if began == ended { // there was no drain, or it did not end
 		return
 	}
-	log := history.Tasks(h[:ended])
+	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
 	// The timeout counts from when the replicas had worked off the load's backlog, because until then
@@ -191,7 +192,7 @@ func victim(h history.Events) int {
 // cite returns the indexes of the events that a report about the task t should show, up to the time
 // until. They are the task's own events, and the last exit of each replica that has exited since
 // the task became known.
-func cite(p *timeline.Pass, t *history.Task, until time.Duration) []int {
+func cite(p *timeline.Pass, t *worklog.Task, until time.Duration) []int {
 	events := slices.DeleteFunc(slices.Clone(t.Events), func(i int) bool { return p.Index.Events[i].Time() > until })
 	for client := range p.Clients {
 		exit := p.LastEvent(client, until, history.OpExit)
