@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -141,9 +142,9 @@ func TestLocksAreIndependent(t *testing.T) {
 		}
 		for _, h := range []history.Events{appendAt(one, relabel(other), 0), appendAt(relabel(other), one, 0)} {
 			got := Check(t.Context(), p, h).Properties[property]
-			ok := got.Verdict == verdict.Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
+			ok := got.Verdict == verdictops.Worst(a.Verdict, b.Verdict) && got.Count == a.Count+b.Count
 			if got.Verdict != verdict.Violation { // else the checker may have stopped early
-				ok = ok && reflect.DeepEqual(got.Evidence, a.Plus(b.Evidence))
+				ok = ok && reflect.DeepEqual(got.Evidence, verdictops.Sum(a.Evidence, b.Evidence))
 			} else if a.Verdict != b.Verdict {
 				ok = ok && got.At == a.At+b.At && got.Size == a.Size+b.Size && strings.TrimSuffix(got.Lock, "'") == a.Lock+b.Lock
 			}

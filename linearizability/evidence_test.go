@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -280,7 +281,7 @@ func TestEvidenceIsDocumented(t *testing.T) {
 
 func TestEvidenceText(t *testing.T) {
 	one := verdict.Evidence{Checked: 1, Exempted: map[string]int{"stalled": 2}}
-	sum := one.Plus(verdict.Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
+	sum := verdictops.Sum(one, verdict.Evidence{Checked: 3, Exempted: map[string]int{"stalled": 1, "disturbed": 1}})
 	for want, e := range map[string]verdict.Evidence{
 		"checked 1; exempted 2 stalled":              one,
 		"checked 4; exempted 1 disturbed, 3 stalled": sum,

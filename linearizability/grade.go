@@ -16,6 +16,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -46,7 +47,7 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 			}
 		}
 	}
-	v.Verdict, v.Vacuous = verdict.Conclude(v.Properties)
+	v.Verdict, v.Vacuous = verdictops.Conclude(v.Properties)
 	// Only the verdict of a probe lists symptoms. For other runs, the properties describe them.
 	if !t.IsProbe() {
 		v.Symptoms = nil
@@ -134,7 +135,7 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		// Record the cases that the rule has checked, and mark its property OK where the rule
 		// decides that. If the rule reported a symptom, show overrides this result below.
-		property.Evidence = property.Plus(strict.Tally.Evidence())
+		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
@@ -277,7 +278,7 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 // of other runs list no symptoms, so there the property must also carry what only the symptom would
 // say: the reason for a limitation, or the hint at a missing declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
-	shown := s.AsProperty()
+	shown := verdictops.PropertyOf(s)
 	shown.Name = p.Name
 	shown.Class = p.Class
 	shown.Evidence = p.Evidence

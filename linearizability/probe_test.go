@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -522,7 +523,7 @@ func TestProbeSymptoms(t *testing.T) {
 		for _, s := range v.Symptoms {
 			switch {
 			case s.Undecided:
-				got, want = append(got, string(s.Kind)+"?"), verdict.Worst(want, verdict.Unknown)
+				got, want = append(got, string(s.Kind)+"?"), verdictops.Worst(want, verdict.Unknown)
 			case s.Grade == verdict.GradeLimitation:
 				got = append(got, "("+string(s.Kind)+")")
 			case s.Grade == verdict.GradeWarning:

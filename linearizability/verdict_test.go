@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -13,7 +14,7 @@ func TestWorst(t *testing.T) {
 	order := []verdict.Status{verdict.NotApplicable, verdict.OK, verdict.Unknown, verdict.Violation}
 	for i, a := range order {
 		for j, b := range order {
-			if got := verdict.Worst(a, b); got != order[max(i, j)] {
+			if got := verdictops.Worst(a, b); got != order[max(i, j)] {
 				t.Errorf("Worst(%v, %v) = %v", a, b, got)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -149,7 +150,7 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) mechanism {
 	switch {
 	case s.Kind == verdict.LeaseDropped && p.Fault.Effect == fault.ConflictReply: // a library may retry these errors alone
 		m.call, m.trigger = lockCall, disturbance(fault.ConflictReply)
-	case s.Kind.Describe().NamesCause:
+	case symptomtext.Describe(s.Kind).NamesCause:
 		m.call, m.trigger = lockCall, anyFault
 	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.trigger != serverDown: // it has leaked something
 		m.call, m.trigger = lockCall, anyFault

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -107,7 +108,7 @@ var taskMoments = map[string]string{
 
 // describeTask returns the title of a finding about tasks, and what to do about it.
 func describeTask(r *executor.Result, s verdict.Symptom) (title, advice string) {
-	f, words := taskFault(r, s), s.Kind.Describe()
+	f, words := taskFault(r, s), symptomtext.Describe(s.Kind)
 	title = words.Title + ", without any fault"
 	if cause := faultinfo.Noun(f); cause != "" {
 		if faultinfo.Impact(f) != faulttable.Skews {

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -23,9 +24,9 @@ func (m mechanism) describe(r *executor.Result, s verdict.Symptom) (title, advic
 	p := *r.Scenario.Probe
 	switch {
 	case m.undeclared():
-		return m.symptom.Describe().Title + ", which only a declaration would allow", declarationAdvice(m.declare)
+		return symptomtext.Describe(m.symptom).Title + ", which only a declaration would allow", declarationAdvice(m.declare)
 	case p.Script == "": // a bare history does not name its script or its fault
-		return m.symptom.Describe().Title, ""
+		return symptomtext.Describe(m.symptom).Title, ""
 	case r.Params.Kind == history.KindTasks:
 		return describeTask(r, s)
 	case r.Scenario.Application != nil:
@@ -51,7 +52,7 @@ func declarationAdvice(c history.Contract) string {
 
 // title names what remains of a probe after shrinking, and its effect.
 func (m mechanism) title(p script.Probe) string {
-	words := m.symptom.Describe()
+	words := symptomtext.Describe(m.symptom)
 	cause := faultinfo.Noun(p.Fault)
 	switch {
 	case titles[m.kind()] != "":
@@ -146,7 +147,7 @@ func (m mechanism) advice(p script.Probe, grade verdict.Grade) string {
 	case m.symptom == verdict.StaleHolder && !p.Profile.Renewed:
 		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
 	}
-	return m.symptom.Describe().Advice
+	return symptomtext.Describe(m.symptom).Advice
 }
 
 // applicationCause returns the fault of p as the beginning of a title.

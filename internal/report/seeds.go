@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -20,7 +21,7 @@ func runView(r *executor.Result) *view {
 	s := search.Summarize(r)
 	s.Verdict, s.Vacuous, s.Base.TTL = r.Verdict.Verdict, r.Verdict.Vacuous, scenario.Duration(r.Params.TTL)
 	if r.Interrupted {
-		s.Verdict = verdict.Worst(s.Verdict, verdict.Unknown)
+		s.Verdict = verdictops.Worst(s.Verdict, verdict.Unknown)
 	}
 	return seedsView(s)
 }

@@ -22,26 +22,6 @@ type Evidence struct {
 	Exempted map[string]int `json:"exempted,omitempty"`
 }
 
-// Plus returns the sum of e and o without modifying either.
-func (e Evidence) Plus(o Evidence) Evidence {
-	sum := Evidence{Checked: e.Checked + o.Checked, Exempted: maps.Clone(e.Exempted)}
-	for reason, n := range o.Exempted {
-		sum.Exempt(reason, n)
-	}
-	return sum
-}
-
-// Exempt adds n cases that were exempt for the given reason. It does nothing unless n is positive.
-func (e *Evidence) Exempt(reason string, n int) {
-	if n <= 0 {
-		return
-	}
-	if e.Exempted == nil {
-		e.Exempted = map[string]int{}
-	}
-	e.Exempted[reason] += n
-}
-
 // Counts returns the counts as text, such as "checked 12; exempted 2 disturbed, 1 stalled".
 func (e Evidence) Counts() string {
 	text := "checked " + humanize.Count(int64(e.Checked))

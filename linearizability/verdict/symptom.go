@@ -80,24 +80,3 @@ func (g Grade) MarshalText() ([]byte, error) { return []byte(g.String()), nil }
 
 // UnmarshalText reads what MarshalText writes.
 func (g *Grade) UnmarshalText(b []byte) error { return parseName(g, "grade", gradeNames, b) }
-
-// AsProperty returns the result that s gives its property. An undecided symptom gives Unknown. Any
-// other symptom gives Violation, which is informational for a warning or a limitation, because
-// those do not fail a run. The caller must fill in the property's name, class and evidence.
-func (s Symptom) AsProperty() Property {
-	p := Property{
-		Verdict:       Violation,
-		Informational: s.Grade != GradeViolation,
-		Detail:        s.Detail,
-		Lock:          s.Lock,
-		At:            int64(s.At),
-		Count:         s.Count,
-		Size:          int64(s.Size),
-		Events:        s.Events,
-	}
-	if s.Undecided {
-		p.Verdict = Unknown
-		p.Informational = false
-	}
-	return p
-}

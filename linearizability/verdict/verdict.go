@@ -65,16 +65,6 @@ func parseName[T ~uint8](into *T, what string, names []string, name []byte) erro
 	return nil
 }
 
-// Worst returns the worse of two statuses. From worst to best: Violation, Unknown, OK,
-// NotApplicable.
-func Worst(a, b Status) Status {
-	order := []Status{Violation, Unknown, OK, NotApplicable}
-	if slices.Index(order, b) < slices.Index(order, a) {
-		return b
-	}
-	return a
-}
-
 // Class is a category of properties. Reports keep the classes apart, because a slow lock
 // is not an unsafe one.
 type Class string
@@ -152,7 +142,9 @@ type Property struct {
 
 // A Verdict is the result of checking a history.
 type Verdict struct {
-	// Verdict is the overall result. See [Conclude] for how it follows from the properties.
+	// Verdict is the overall result: the worst status among the properties that are not
+	// informational. From worst to best, the statuses are Violation, Unknown, OK and NotApplicable.
+	// The result is never OK unless some safety property is OK; see Vacuous.
 	Verdict Status `json:"verdict"`
 	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
@@ -186,27 +178,6 @@ func (v *Verdict) Property(name string) (Property, bool) {
 // NotApplicable apart: if such a property is promised, the history gave no chance to check it.
 func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
-}
-
-// Conclude returns the overall verdict for a list of properties, which are the results of one
-// history or the worst results of many histories. The verdict is the worst status among the
-// properties that are not informational.
-//
-// A run that tested no safety property must not pass. So if the verdict would be OK but no safety
-// property is OK, the verdict is Unknown, and vacuous gives the reason.
-func Conclude(properties []Property) (verdict Status, vacuous string) {
-	verdict = OK
-	safe := false // whether some safety property is OK
-	for i := range properties {
-		if p := &properties[i]; !p.Informational {
-			verdict = Worst(verdict, p.Verdict)
-			safe = safe || p.Class == Safety && p.Verdict == OK
-		}
-	}
-	if verdict == OK && !safe {
-		return Unknown, "no safety property had the chance to fail"
-	}
-	return verdict, ""
 }
 
 // Decisive returns the property that best explains the overall verdict: the first property that has

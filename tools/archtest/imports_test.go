@@ -83,8 +83,9 @@ func layerOf(dir string) int {
 // companions lists, for a public package, the internal packages that have the operations on its types
 // which users do not need.
 var companions = map[string][]string{
-	"fault":   {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
-	"history": {"internal/worklog"},
+	"fault":           {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
+	"history":         {"internal/worklog"},
+	"linearizability": {"internal/verdictops", "internal/symptomtext"},
 }
 
 // inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for

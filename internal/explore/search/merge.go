@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -128,7 +129,7 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 	}
 	for i := range a {
 		count := a[i].Count + b[i].Count
-		evidence := a[i].Plus(b[i].Evidence)
+		evidence := verdictops.Sum(a[i].Evidence, b[i].Evidence)
 		if worse(b[i], a[i]) {
 			a[i] = b[i]
 		}
@@ -153,7 +154,7 @@ func worse(b, a propertyResult) bool {
 		return !fails(a)
 	}
 	if a.Verdict != b.Verdict {
-		return verdict.Worst(a.Verdict, b.Verdict) == b.Verdict
+		return verdictops.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}
 	if a.Verdict == verdict.Violation && a.Size != b.Size {
 		return b.Size > a.Size

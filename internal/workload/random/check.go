@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -69,7 +70,7 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 			}
 		}
 	}
-	r.Verdict.Verdict = verdict.Worst(r.Verdict.Verdict, status)
+	r.Verdict.Verdict = verdictops.Worst(r.Verdict.Verdict, status)
 }
 
 // innermostFrame returns "in " and the name of the function in which the subject is probably stuck.

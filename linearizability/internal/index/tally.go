@@ -1,6 +1,7 @@
 package index
 
 import (
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -65,7 +66,7 @@ func (t *Tally) Count(why Exemption) bool {
 func (t *Tally) Evidence() verdict.Evidence {
 	e := verdict.Evidence{Checked: t[NotExempt]}
 	for why := NotExempt + 1; why < numExemptions; why++ {
-		e.Exempt(exemptionNames[why], t[why])
+		verdictops.Exempt(&e, exemptionNames[why], t[why])
 	}
 	return e
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -65,7 +66,7 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 // worse returns the result with the worse verdict. Of two results with the same verdict, it returns
 // the one with the earlier time At, or a if the times are equal too.
 func worse(a, b verdict.Property) verdict.Property {
-	if verdict.Worst(a.Verdict, b.Verdict) != a.Verdict || a.Verdict == b.Verdict && b.At < a.At {
+	if verdictops.Worst(a.Verdict, b.Verdict) != a.Verdict || a.Verdict == b.Verdict && b.At < a.At {
 		return b
 	}
 	return a
@@ -88,7 +89,7 @@ func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare 
 	case conflict == nil:
 		return verdict.Property{Verdict: verdict.OK}
 	}
-	return x.pass.Overlap(conflict).AsProperty()
+	return verdictops.PropertyOf(x.pass.Overlap(conflict))
 }
 
 // undecided returns the result Unknown for l, after the search for a legal order of its holds has
