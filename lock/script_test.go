@@ -265,7 +265,7 @@ func kindOf(key string) string {
 
 // scriptStore prints the writes that fail.
 type scriptStore struct {
-	*sim.ClientStore
+	sim.ClientStore
 	s *script
 	n *sim.Node
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -80,7 +79,7 @@ type call struct {
 	duplicated  bool          // its request arrives twice
 	extraDelay  time.Duration // a lagging watch delays its next message by this
 
-	logged   wire.ID        // its request in World.log
+	logged   int            // the ID of its request in World.log, or 0
 	hits     []*activeFault // that have yet to act on its next message
 	wasReset bool           // the client gets an error instead of the reply
 
@@ -134,29 +133,41 @@ func (e *noAnswerError) Unwrap() error {
 // wraps the cause. If the context had ended before the request was sent, the error wraps
 // lock.ErrUnavailable too. Otherwise it is indefinite, and the request may still be
 // applied. There are no other timeouts.
-type ClientStore struct{ node *Node }
+//
+// Wait is refused unless StoreConfig.Watch is set, and StoreConfig.ScanSpread says whether a Scan is
+// a snapshot.
+type ClientStore interface {
+	lock.Store
+	lock.Watcher
+	lock.Scanner
+	lock.Capable
+	// Put writes value unconditionally.
+	Put(ctx context.Context, key string, value []byte) (lock.Revision, error)
+	// PutIf writes value if cond returns true for the current value, which is nil if there is none.
+	// Otherwise the error wraps lock.ErrConflict. The store may call cond late or twice, so cond must
+	// be a pure function.
+	PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error)
+	// Remove deletes key unconditionally. A missing key is not an error.
+	Remove(ctx context.Context, key string) error
+}
 
-var (
-	_ lock.Store   = (*ClientStore)(nil)
-	_ lock.Watcher = (*ClientStore)(nil)
-	_ lock.Scanner = (*ClientStore)(nil)
-	_ lock.Capable = (*ClientStore)(nil)
-)
+// clientStore implements ClientStore.
+type clientStore struct{ node *Node }
 
 // Capabilities implements lock.Capable. RevisionOrder is declared though
 // fault.LostWrite breaks it, with the rest of the contract.
-func (s *ClientStore) Capabilities() lock.Capabilities {
+func (s *clientStore) Capabilities() lock.Capabilities {
 	c := &s.node.w.config.Store
 	return lock.Capabilities{Watch: c.Watch, ConflictReturnsCurrent: c.ConflictReturnsCurrent, RevisionOrder: true}
 }
 
 // Get implements lock.Store.
-func (s *ClientStore) Get(ctx context.Context, key string) (lock.Record, error) {
+func (s *clientStore) Get(ctx context.Context, key string) (lock.Record, error) {
 	return s.do(ctx, arguments{kind: opGet, key: key})
 }
 
 // Scan implements lock.Scanner. StoreConfig.ScanSpread says whether it is a snapshot.
-func (s *ClientStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
+func (s *clientStore) Scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
 	if !strings.HasSuffix(dir, "/") {
 		return nil, fmt.Errorf("sim: scan %s: a directory must end in a slash: %w", dir, lock.ErrRefused)
 	}
@@ -172,16 +183,16 @@ func (s *ClientStore) Scan(ctx context.Context, dir string) (map[string]lock.Rec
 }
 
 // CanScan implements lock.Scanner. It returns nil.
-func (s *ClientStore) CanScan() error { return nil }
+func (s *clientStore) CanScan() error { return nil }
 
 // CompareAndSwap implements lock.Store.
-func (s *ClientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+func (s *clientStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	r, err := s.do(ctx, arguments{kind: opCAS, key: key, old: old, value: value})
 	return r.Revision, err
 }
 
 // Delete implements lock.Store.
-func (s *ClientStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+func (s *clientStore) Delete(ctx context.Context, key string, old lock.Revision) error {
 	if old == "" {
 		return fmt.Errorf("sim: delete %s: empty revision: %w", key, lock.ErrRefused)
 	}
@@ -189,29 +200,27 @@ func (s *ClientStore) Delete(ctx context.Context, key string, old lock.Revision)
 	return err
 }
 
-// Put writes value unconditionally.
-func (s *ClientStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
+// Put implements ClientStore.
+func (s *clientStore) Put(ctx context.Context, key string, value []byte) (lock.Revision, error) {
 	r, err := s.do(ctx, arguments{kind: opPut, key: key, value: value})
 	return r.Revision, err
 }
 
-// PutIf writes value if cond returns true for the current value, which is nil if there is none.
-// Otherwise the error wraps lock.ErrConflict. The store may call cond late or twice, so it must be
-// a pure function.
-func (s *ClientStore) PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
+// PutIf implements ClientStore.
+func (s *clientStore) PutIf(ctx context.Context, key string, value []byte, cond func(current []byte) bool) (lock.Revision, error) {
 	r, err := s.do(ctx, arguments{kind: opPutIf, key: key, value: value, cond: cond})
 	return r.Revision, err
 }
 
-// Remove deletes key unconditionally. A missing key is not an error.
-func (s *ClientStore) Remove(ctx context.Context, key string) error {
+// Remove implements ClientStore.
+func (s *clientStore) Remove(ctx context.Context, key string) error {
 	_, err := s.do(ctx, arguments{kind: opRemove, key: key})
 	return err
 }
 
 // Wait implements lock.Watcher. It is refused unless the store can watch
 // (StoreConfig.Watch, as Capabilities declares).
-func (s *ClientStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+func (s *clientStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	if !s.node.w.config.Store.Watch {
 		return lock.Record{}, fmt.Errorf("sim: this store cannot watch: %w", lock.ErrRefused)
 	}
@@ -219,7 +228,7 @@ func (s *ClientStore) Wait(ctx context.Context, key string, after lock.Revision)
 }
 
 // do makes a call whose result is one record.
-func (s *ClientStore) do(ctx context.Context, a arguments) (lock.Record, error) {
+func (s *clientStore) do(ctx context.Context, a arguments) (lock.Record, error) {
 	c, err := s.exchange(ctx, a)
 	if err != nil {
 		return lock.Record{}, err
@@ -228,7 +237,7 @@ func (s *ClientStore) do(ctx context.Context, a arguments) (lock.Record, error) 
 }
 
 // exchange sends a request and waits for its reply.
-func (s *ClientStore) exchange(ctx context.Context, a arguments) (*call, error) {
+func (s *clientStore) exchange(ctx context.Context, a arguments) (*call, error) {
 	n, kind, key := s.node, a.kind, a.key
 	t := n.running(ctx, "a store call")
 	w := n.w

@@ -76,7 +76,7 @@ func stormStep(ctx context.Context, w *sim.World, n *sim.Node) {
 // withTimeout is what a lock does around its requests.
 func withTimeout(n *sim.Node, d time.Duration, f func(context.Context)) {
 	if n.Index() == 0 { // use the runtime's own timeouts
-		ctx, cancel := n.Runtime().(*sim.Runtime).WithTimeoutCause(context.Background(), d, context.DeadlineExceeded)
+		ctx, cancel := n.Runtime().(timeoutRuntime).WithTimeoutCause(context.Background(), d, context.DeadlineExceeded)
 		f(ctx)
 		cancel()
 		return

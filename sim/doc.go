@@ -1,5 +1,10 @@
 // Package sim is a deterministic simulator for lock clients: nodes with their own clocks, network
-// links to one store, and a fault.Plan that injects faults into all of them.
+// links to one store, and a fault.Plan that injects faults into all of them. Use it to test code that is
+// written against lock.Store and lock.Runtime, such as an application of package lock.
+//
+// Begin with [New] and the example: make a [World], start tasks on each [Node] with [Node.Go], and
+// call [World.Run]. A task is a simulated goroutine. An observer is a callback, such as that of
+// [World.At], which looks at the run from outside: no fault affects it, and it must not block.
 //
 // # Determinism
 //

@@ -13,3 +13,6 @@ func Pending(w *World) int { return len(w.queue.events) }
 
 // Paused reports whether the process is stopped by a pause or suspend.
 func (n *Node) Paused() bool { return n.stopped > 0 }
+
+// StopUnsetAlarm stops the alarm that a crashed process gets.
+func StopUnsetAlarm() bool { return alarm{}.stop() }

@@ -47,7 +47,10 @@ func Check(f fault.Fault) error {
 	return nil
 }
 
-// ParseEffects is [faultplan.ParseEffects] for the effects that the simulator implements.
+// ParseEffects parses "none", or a comma-separated list of effects, groups of effects ("clock",
+// "network", "message", "process" and "store") and "all". A group and "all" select the effects that
+// the simulator implements and under which a lock must keep its promises, apart from a few that have
+// to be named. Each effect is returned once, in the order of [fault.Effects].
 func ParseEffects(s string) ([]fault.Effect, error) {
 	return faultplan.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(faultinfo.Forms(e)[0]) != nil }))
 }

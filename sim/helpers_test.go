@@ -1,12 +1,14 @@
 package sim_test
 
 import (
+	"context"
 	"reflect"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -50,3 +52,9 @@ func zeros(c sim.Counters) []string {
 // TestMain fails if a goroutine outlives its test: every coroutine must have
 // been unwound.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// timeoutRuntime is the runtime of a node, with the optional method that package lock looks for.
+type timeoutRuntime interface {
+	lock.Runtime
+	WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/simlog"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
@@ -22,7 +23,7 @@ const (
 
 func logRequests(w *sim.World) *wire.Log {
 	log := wire.NewLog(w.Now, nil)
-	w.LogRequests(log)
+	w.LogRequests(simlog.To(log))
 	return log
 }
 
@@ -191,7 +192,7 @@ func TestCancelAcrossNodes(t *testing.T) {
 			woken[i] = w.Now()
 		})
 	}
-	w.LogRequests(wire.NewLog(w.Now, cancel[1]))
+	w.LogRequests(simlog.To(wire.NewLog(w.Now, cancel[1])))
 	w.Node(0).Go(func() {
 		_ = w.Node(0).Runtime().Sleep(context.Background(), time.Second)
 		cancel[0]()

@@ -260,7 +260,7 @@ func (n *Node) depart(ev *event) {
 	default:
 		c.departedAt = w.now
 		if w.log != nil && c.kind != opTrip {
-			c.logged = w.log.Sent(c.request())
+			c.logged = w.log.Sent(c.node.index, c.method(), c.key, c.old, c.value)
 		}
 		w.reach(n.armed, c, fault.Sent)
 		n.link.request(ev)

@@ -19,8 +19,8 @@ type Node struct {
 	stopped     int // pauses and suspends: no task runs while it is not 0
 	clock       clock
 	link        link
-	runtime     *Runtime
-	client      *ClientStore
+	runtime     *nodeRuntime
+	client      *clientStore
 	ids         *stream
 	starts      []func()
 	crashes     []func()
@@ -46,8 +46,8 @@ func newNode(w *World, index int) *Node {
 	if index < len(w.config.Latency.Distances) {
 		n.link.distance = w.config.Latency.Distances[index]
 	}
-	n.runtime = &Runtime{node: n}
-	n.client = &ClientStore{node: n}
+	n.runtime = &nodeRuntime{node: n}
+	n.client = &clientStore{node: n}
 	return n
 }
 
@@ -96,7 +96,9 @@ func (n *Node) join(t *task) {
 	n.w.park(self, nil)
 }
 
-// Runtime returns the lock.Runtime of the current incarnation of the process.
+// Runtime returns the lock.Runtime of the current incarnation of the process. Its Now keeps counting
+// during suspends and crashes. Its Sleep ends once Now has advanced far enough and the process is
+// running, or up to 250 ms later if the host was suspended meanwhile.
 func (n *Node) Runtime() lock.Runtime { return n.runtime }
 
 // Wall returns the wall clock's reading, since Epoch before the run's start.
@@ -115,7 +117,7 @@ func (n *Node) TrueAt(local time.Duration) time.Duration {
 func (n *Node) Monotonic() time.Duration { return n.clock.monotonic(n.w.now) }
 
 // Store returns the node's client of the store.
-func (n *Node) Store() *ClientStore { return n.client }
+func (n *Node) Store() ClientStore { return n.client }
 
 // Crashed reports whether the process is down.
 func (n *Node) Crashed() bool { return n.crashed > 0 }
@@ -136,15 +138,15 @@ func (n *Node) Crash(d time.Duration) {
 	n.w.At(n.w.now+max(0, d), n.restart)
 }
 
-// Alarm is a pending call set up by AtLocal.
-type Alarm struct {
+// alarm is a pending call set up by AtLocal. The zero value is not pending.
+type alarm struct {
 	w  *World
 	ev *event
 	id uint64
 }
 
-// Stop cancels the alarm and reports whether it was pending.
-func (a Alarm) Stop() bool {
+// stop cancels the alarm and reports whether it was pending.
+func (a alarm) stop() bool {
 	if a.ev == nil || a.ev.id != a.id {
 		return false
 	}
@@ -155,15 +157,20 @@ func (a Alarm) Stop() bool {
 // AtLocal calls the observer f at the first true time at which the node's Runtime.Now
 // reads local or more, even if the clock's rate changes until then. A pause does not
 // delay it. A crash of the process cancels it, and while the process is down it has no
-// effect.
-func (n *Node) AtLocal(local time.Duration, f func()) Alarm {
+// effect. stop cancels the call, and reports whether it was still pending.
+func (n *Node) AtLocal(local time.Duration, f func()) (stop func() bool) {
+	return n.setAlarm(local, f).stop
+}
+
+// setAlarm is like AtLocal, but saves the allocation of the function that it would return.
+func (n *Node) setAlarm(local time.Duration, f func()) alarm {
 	if n.crashed > 0 || n.w.closed {
-		return Alarm{}
+		return alarm{}
 	}
 	ev := n.w.newEvent(evAlarm, n)
 	ev.f = f
 	n.setTimer(ev, local-n.clock.boot)
-	return Alarm{w: n.w, ev: ev, id: ev.id}
+	return alarm{w: n.w, ev: ev, id: ev.id}
 }
 
 // setTimer queues ev for the moment at which the node's oscillator reads target.

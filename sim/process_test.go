@@ -181,9 +181,9 @@ func TestAlarmFollowsLocalClock(t *testing.T) {
 	for _, s := range []time.Duration{4, 3, 1000} { // the crash cancels the last
 		n.AtLocal(zero+s*time.Second, func() { fired = append(fired, w.Now()) })
 	}
-	stopped := n.AtLocal(zero+time.Second, func() { t.Error("a stopped alarm went off") })
-	if !stopped.Stop() || stopped.Stop() || (sim.Alarm{}).Stop() {
-		t.Error("Stop must report whether the alarm was pending")
+	stop := n.AtLocal(zero+time.Second, func() { t.Error("a stopped alarm went off") })
+	if !stop() || stop() || sim.StopUnsetAlarm() {
+		t.Error("stop must report whether the alarm was pending")
 	}
 	run(t, w, time.Hour)
 	if want := "[2s 2.5s]"; fmt.Sprint(fired) != want {

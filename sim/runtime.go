@@ -13,16 +13,16 @@ import (
 // after each. The slice that a suspend interrupts is finished after it.
 const lateAfterSuspend = 250 * time.Millisecond
 
-// Runtime is the lock.Runtime of one incarnation of a node's process.
-type Runtime struct {
+// nodeRuntime is the lock.Runtime of one incarnation of a node's process.
+type nodeRuntime struct {
 	node        *Node
 	incarnation uint64
 }
 
-var _ lock.Runtime = (*Runtime)(nil)
+var _ lock.Runtime = (*nodeRuntime)(nil)
 
 // Now implements lock.Runtime. It keeps counting during suspends and crashes.
-func (r *Runtime) Now() time.Duration {
+func (r *nodeRuntime) Now() time.Duration {
 	n := r.node
 	if n.w.config.PreemptEvery > 0 {
 		return n.preemptibleNow()
@@ -33,7 +33,7 @@ func (r *Runtime) Now() time.Duration {
 // Sleep implements lock.Runtime. It ends at the first true time at which Now has advanced by d and
 // the process is running, or up to 250 ms later if the host was suspended meanwhile. If d <= 0 it
 // lets other tasks run and returns.
-func (r *Runtime) Sleep(ctx context.Context, d time.Duration) error {
+func (r *nodeRuntime) Sleep(ctx context.Context, d time.Duration) error {
 	n := r.node
 	w := n.w
 	t := n.running(ctx, "Sleep")
@@ -61,7 +61,7 @@ func (r *Runtime) Sleep(ctx context.Context, d time.Duration) error {
 }
 
 // Go implements lock.Runtime.
-func (r *Runtime) Go(f func()) (join func()) {
+func (r *nodeRuntime) Go(f func()) (join func()) {
 	if r.incarnation != r.node.incarnation {
 		return r.node.joinNothing
 	}
@@ -69,7 +69,7 @@ func (r *Runtime) Go(f func()) (join func()) {
 }
 
 // Uint64 implements lock.Runtime.
-func (r *Runtime) Uint64() uint64 {
+func (r *nodeRuntime) Uint64() uint64 {
 	w := r.node.w
 	high := w.choose(r.node.ids, 1<<32)
 	return high<<32 | w.choose(r.node.ids, 1<<32)
@@ -190,7 +190,7 @@ func (n *Node) restart() {
 		return
 	}
 	n.w.counters.Restarts++
-	n.runtime = &Runtime{node: n, incarnation: n.incarnation}
+	n.runtime = &nodeRuntime{node: n, incarnation: n.incarnation}
 	for _, f := range n.starts {
 		n.Go(f)
 	}
@@ -237,12 +237,12 @@ func (n *Node) preemptibleNow() time.Duration {
 // a task for each request. If the process is stopped at that time, the timeout and any replies are
 // handled when it continues, and the Chooser decides which comes first: a call may return its reply
 // although its context has ended, or time out although its reply has arrived.
-func (r *Runtime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+func (r *nodeRuntime) WithTimeoutCause(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	n := r.node
 	ctx, cancel := context.WithCancelCause(ctx)
-	var alarm Alarm
+	var timeout alarm
 	if r.incarnation == n.incarnation {
-		alarm = n.AtLocal(n.Local()+d, func() {
+		timeout = n.setAlarm(n.Local()+d, func() {
 			if n.stopped == 0 {
 				cancel(cause)
 				return
@@ -252,7 +252,7 @@ func (r *Runtime) WithTimeoutCause(ctx context.Context, d time.Duration, cause e
 		})
 	}
 	return ctx, func() {
-		alarm.Stop()
+		timeout.stop()
 		cancel(nil)
 	}
 }

@@ -81,7 +81,7 @@ func TestTimeoutRacesReplyAfterPause(t *testing.T) {
 		n := w.Node(0)
 		n.Go(func() {
 			timeout := errors.New("timeout")
-			ctx, cancel := n.Runtime().(*sim.Runtime).WithTimeoutCause(context.Background(), 20*time.Millisecond, timeout)
+			ctx, cancel := n.Runtime().(timeoutRuntime).WithTimeoutCause(context.Background(), 20*time.Millisecond, timeout)
 			defer cancel()
 			_, err := n.Store().Put(ctx, "k", nil)
 			switch {
@@ -115,7 +115,7 @@ func TestTimeoutImplementsContext(t *testing.T) {
 	w := newWorld(t, sim.Config{Chooser: sim.NewRandom(1), Clients: 1})
 	n := w.Node(0)
 	n.Go(func() {
-		rt := n.Runtime().(*sim.Runtime)
+		rt := n.Runtime().(timeoutRuntime)
 		for _, c := range []struct {
 			name string
 			end  func(parent context.CancelCauseFunc, stop context.CancelFunc)

@@ -137,7 +137,7 @@ func (s *server) answer(ev *event, record lock.Record, err error) {
 	}
 	c.answered, c.record, c.err = true, record, err
 	if c.logged != 0 {
-		s.w.log.Replied(c.logged, c.replyText())
+		s.w.log.Replied(c.logged, c.record, c.foundKeys(), c.err)
 	}
 	ev.node.link.reply(ev)
 }

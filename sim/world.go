@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/wire"
 )
 
 // Epoch is every node's Wall at the start of a run, apart from clock-offset faults. It is
@@ -137,7 +136,7 @@ type World struct {
 	store   *server
 	plan    []*activeFault // Config.Plan, then the injected faults
 
-	log *wire.Log // nil unless requests are logged
+	log RequestLog // nil unless requests are logged
 	// scripted reports that any step or event may end a context of any node. Checking that costs
 	// time, so otherwise only observers and the node's own tasks may.
 	scripted bool

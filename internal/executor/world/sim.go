@@ -52,7 +52,7 @@ func NewSim(c Config, stuckAfter time.Duration) (_ *Sim, err error) {
 	w.OnWrite(func(x sim.Write) { w.facts.Writes = append(w.facts.Writes, x) })
 	if c.Log != LogNothing {
 		w.log = wire.NewLog(w.Now, c.OnRequest)
-		w.LogRequests(w.log)
+		w.LogRequests(simlog.To(w.log))
 	}
 	return w, nil
 }
@@ -217,7 +217,7 @@ func (m *simMachine) Access(ctx context.Context, f func()) error { return m.Roun
 // waits until the lock reports the end of the lease, polls once, and exits.
 func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
-	var alarm sim.Alarm
+	var stop func() bool // cancels the latest alarm
 	var arm func(until time.Duration)
 	arm = func(until time.Duration) {
 		if armed {
@@ -226,7 +226,7 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 			return
 		}
 		armed = true
-		alarm = m.AtLocal(until, func() {
+		stop = m.AtLocal(until, func() {
 			armed = false
 			poll()
 			if until, ok := nextExpiry(); ok {
@@ -243,7 +243,7 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 		_ = rt.Sleep(lost, Forever)
 		poll()
 	})
-	return Watch{Rearm: arm, Stop: func() { alarm.Stop() }}
+	return Watch{Rearm: arm, Stop: func() { stop() }}
 }
 
 // ReachedAt implements Machine. It returns now as the time, which is exact for an expiry because
