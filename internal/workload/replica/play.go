@@ -25,6 +25,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
