@@ -85,7 +85,7 @@ func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
 func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
 
 // Faults selects the subtests, one per argument. Each is a list in the syntax of
-// [faultplan.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
+// [sim.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
 // "lose-reply". The argument "probe" selects the probes. The default is probe, none, all,
 // and each group.
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
