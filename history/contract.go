@@ -6,25 +6,30 @@ import (
 	"slices"
 )
 
-// A Contract is what the author of a lock declares about it. Only a declaration can make harm a
-// limitation: what is not declared is held to the strict rule. The zero value declares nothing.
+// A Contract is what the author of a lock declares about it. A declaration can turn a violation
+// into a limitation, which does not fail a run: for example, two threads of a client may both hold
+// a lock that declares SharedByThreads. Whatever is not declared is checked by the strictest rule.
+// The zero value declares nothing.
 type Contract struct {
 	// Lease says what ends a grant that is not released.
 	Lease LeaseKind `json:"lease,omitempty"`
 	// SharedByThreads declares that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
-	// Delivery is set if the clients are replicas that take turns at tasks.
+	// Delivery says what must happen to an interrupted task. It is set only if the clients are
+	// replicas that take turns at tasks.
 	Delivery Delivery `json:"delivery,omitempty"`
 }
 
-// LeaseKind says what ends a grant that is not released. The empty kind is undeclared.
+// LeaseKind says what ends a grant that is not released. The empty kind means that the lock does
+// not declare it.
 type LeaseKind string
 
 // The kinds of leases.
 const (
 	// Fixed leases expire after the ttl, unless the caller renews them.
 	Fixed LeaseKind = "fixed"
-	// Renewed leases are renewed by the library or by its session, and expire a ttl after that stops.
+	// Renewed leases are renewed by the library or by its session, and expire one ttl after the
+	// renewals stop.
 	Renewed LeaseKind = "renewed"
 	// Connection leases last as long as the holder's connection or process.
 	Connection LeaseKind = "connection"

@@ -22,6 +22,7 @@ type Duration time.Duration
 // D returns s as a time.Duration.
 func (s Duration) D() time.Duration { return time.Duration(s) }
 
+// String formats s like a time.Duration.
 func (s Duration) String() string { return s.D().String() }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -38,12 +39,15 @@ func (s *Duration) UnmarshalText(b []byte) error {
 	return err
 }
 
-// textual returns a view of *p for encoding/json, in which each time.Duration is a [Duration].
-// The view shares the memory of *p, whose layout is the same, and has no methods.
+// textual returns a view of *p for encoding/json, in which each time.Duration is a [Duration], and
+// so is written as "10s" instead of as a number. The view shares the memory of *p, which is safe
+// because both types have the same layout. The view has no methods, so a MarshalJSON method can
+// encode it without calling itself.
 func textual[T any](p *T) any {
 	return reflect.NewAt(textualType(reflect.TypeFor[T]()), reflect.ValueOf(p).UnsafePointer()).Interface()
 }
 
+// textualType returns t with each time.Duration in its fields and elements replaced by [Duration].
 func textualType(t reflect.Type) reflect.Type {
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
@@ -61,7 +65,8 @@ func textualType(t reflect.Type) reflect.Type {
 }
 
 // checkDurations returns an error if a duration anywhere in v is negative or greater than limit.
-// The error calls v name, and its fields by their names in JSON.
+// The error refers to the duration by name, followed by the JSON names of the fields that lead to
+// it.
 func checkDurations(name string, v reflect.Value, limit time.Duration) (err error) {
 	switch {
 	case v.Type() == reflect.TypeFor[time.Duration](), v.Type() == reflect.TypeFor[Duration]():
@@ -79,6 +84,7 @@ func checkDurations(name string, v reflect.Value, limit time.Duration) (err erro
 	return err
 }
 
+// inRange returns an error that mentions name unless v is between lowest and highest, inclusive.
 func inRange[T cmp.Ordered](name string, v, lowest, highest T) error {
 	if v < lowest || v > highest {
 		return fmt.Errorf("%s %v is out of range", name, v)

@@ -21,20 +21,24 @@ type Events []Event
 // Event is one entry of a history. Its times are true times, in nanoseconds since the start of the run.
 // A field that does not apply to its operation and phase is zero.
 type Event struct {
+	// At is when the event happened.
 	At int64 `json:"at"`
 	// Client is the index of the client.
 	Client int `json:"client"`
 	// Process identifies a sequence of operations of one client. As in Jepsen, the client
 	// continues as a new process after an unknown outcome or a crash.
-	Process int   `json:"process"`
-	Op      Op    `json:"op"`
-	Phase   Phase `json:"phase"`
-	Mode    Mode  `json:"mode,omitzero"`
+	Process int `json:"process"`
+	// Op is the operation that the event belongs to.
+	Op Op `json:"op"`
+	// Phase says whether the operation begins here, or how it has ended.
+	Phase Phase `json:"phase"`
+	// Mode says whether the lock is requested or held exclusively or shared.
+	Mode Mode `json:"mode,omitzero"`
 	Options
 	Failure
 	// Lock is the name of the lock.
 	Lock string `json:"lock,omitzero"`
-	// Task is the ID of the task.
+	// Task is the ID of the task of an OpSubmit or an OpTask.
 	Task string `json:"task,omitzero"`
 	// Token is the fencing token of the grant, or of the reported Holder. It is 0 if the lock has none.
 	Token uint64 `json:"token,omitzero"`
@@ -47,19 +51,21 @@ type Event struct {
 	Holder *int `json:"holder,omitzero"`
 	// TTL is the remaining time of a lease, as stated in an answer or a request.
 	TTL time.Duration `json:"ttl,omitzero"`
-	// Delay is how long after At a unit of work took effect at the server, if it is a request.
+	// Delay is how long after At a unit of work (OpWork) took effect at the server. It is 0 unless
+	// the unit of work is a request.
 	Delay time.Duration `json:"delay,omitzero"`
 	// Value is the number that was read or written.
 	Value int64 `json:"value,omitzero"`
 	// NotBefore is the earliest time at which the operation can have taken effect. For example, a
-	// waiting acquire sends many requests, and its lease starts no earlier than the last. The
-	// default is the time of the invoke, or At for an operation that has none.
+	// waiting acquire sends many requests, and its lease starts no earlier than the last request.
+	// The default is the time of the invoke, or At for an operation that has no invoke.
 	NotBefore int64 `json:"not_before,omitzero"`
 	// NotAfter is the latest time at which a call with an unknown outcome can have taken effect.
 	// By default there is no such bound (but see docs/reference/evidence.md).
 	NotAfter int64 `json:"not_after,omitzero"`
-	// Requests is the number of requests that a returning call sent to the store. It is 0 if that
-	// is unknown, or if the server was too slow to time the call.
+	// Requests is the number of requests that a call sent to the store, and is set on the result of
+	// the call. It is 0 if the number is unknown, or if the server was so slow that the duration of
+	// the call says nothing about the lock.
 	Requests int32 `json:"requests,omitzero"`
 	// Fault is the fault that an OpFault records.
 	Fault *fault.Fault `json:"fault,omitzero"`
@@ -73,9 +79,7 @@ func (e *Event) Time() time.Duration { return time.Duration(e.At) }
 // Earliest returns NotBefore, or At if that is not set.
 func (e *Event) Earliest() time.Duration { return time.Duration(cmp.Or(e.NotBefore, e.At)) }
 
-// String returns the main fields of e on one line. Package report tells events in words.
-//
-//	39.801s c2 acquire ok lock-0 (grant 14)
+// String returns the main fields of e on one line, as in "39.801s c2 acquire ok lock-0 (grant 14)".
 func (e Event) String() string {
 	text := fmt.Sprintf("%s c%d %v %v %s", humanize.Exact(e.At), e.Client, e.Op, e.Phase, cmp.Or(e.Task, e.Lock))
 	switch {
@@ -89,13 +93,14 @@ func (e Event) String() string {
 
 // Options say how an operation was made.
 type Options struct {
-	// Try, on the invoke of an acquire, means that it does not wait if the lock is held.
+	// Try means that an acquire does not wait if the lock is held. It is set on the invoke.
 	Try bool `json:"try,omitzero"`
-	// HasLimit, on the invoke of an acquire, means that it waits for a limited time.
+	// HasLimit means that an acquire waits for a limited time. It is set on the invoke.
 	HasLimit bool `json:"has_limit,omitzero"`
 	// AutoRenew, on the ok of an acquire, means that the lock renews the grant by itself.
 	AutoRenew bool `json:"auto_renew,omitzero"`
-	// Background, on the invoke of a renewal, means that the lock started it, and not the caller.
+	// Background means that the lock started a renewal by itself, instead of the caller. It is set
+	// on the invoke.
 	Background bool `json:"background,omitzero"`
 	// Fenced, on a read or write, means that the resource compared tokens.
 	Fenced bool `json:"fenced,omitzero"`
@@ -112,7 +117,8 @@ type Failure struct {
 	// Unsure means that an acquire reported a definite failure although one of its writes is in
 	// doubt: neither that write nor any later request got a response.
 	Unsure bool `json:"unsure,omitzero"`
-	// NotApplied means that a call never took effect, although its caller could not know that.
+	// NotApplied means that a call with an unknown outcome (Info) never took effect. The recorder
+	// knows this although the caller could not.
 	NotApplied bool `json:"not_applied,omitzero"`
 }
 
@@ -128,6 +134,7 @@ func (e *Event) Validate() error {
 	if int(e.Op) >= len(ops) || !e.is(ops[e.Op].phases, e.Op) {
 		return fmt.Errorf("%v has no phase %v", e.Op, e.Phase)
 	}
+	// Check that e names what its operation needs, and nothing that does not apply.
 	needs := ops[e.Op].needs
 	needsGrant := needs == aGrant || e.is(okOnly, OpAcquire)
 	switch misplaced := e.misplacedField(); {
@@ -148,6 +155,7 @@ func (e *Event) Validate() error {
 	case e.Holder != nil && uint(*e.Holder) >= maxClients:
 		return fmt.Errorf("holder %d is out of range", *e.Holder)
 	}
+	// Bound every number, so that the checker can add a few of them without overflow.
 	return cmp.Or(
 		inRange("time", e.At, 0, maxTime),
 		inRange("client", e.Client, 0, maxClients-1),
@@ -203,8 +211,8 @@ func (e *Event) misplacedField() string {
 	return misplaced
 }
 
-// checkUTF8 rejects a lock name with invalid UTF-8, or with the character by which encoding/json
-// replaces that. Two such names could collide.
+// checkUTF8 rejects a lock name that has invalid UTF-8, or U+FFFD. Package encoding/json replaces
+// invalid bytes with U+FFFD, so two different locks could otherwise have the same name in a file.
 func checkUTF8(lock string) error {
 	if strings.ContainsRune(lock, utf8.RuneError) {
 		return fmt.Errorf("lock name is not UTF-8: %+q", lock)

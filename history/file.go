@@ -19,8 +19,10 @@ const Schema = "lockproof.history/v2"
 
 // A header is the first line of a file.
 type header struct {
+	// Schema is the value of the constant Schema when the file was written.
 	Schema string `json:"schema"`
-	// Events is the number of lines that follow, to detect a truncated file.
+	// Events is the number of lines that follow, which reveals a truncated file. It is nil if the
+	// header does not say.
 	Events *int `json:"events"`
 	Params
 }
@@ -83,7 +85,8 @@ func Read(r io.Reader) (Params, Events, error) {
 	return p, h, nil
 }
 
-// checkComplete checks h against the end time and the number of events in its header, if it has them.
+// checkComplete checks h against the end time and the number of events that its header declares.
+// end is 0 and want is nil if the header does not declare them.
 func checkComplete(h Events, end int64, want *int) error {
 	n := len(h)
 	switch {
@@ -98,6 +101,8 @@ func checkComplete(h Events, end int64, want *int) error {
 	return nil
 }
 
+// lineError adds the line number n to err. Only the header can be missing, so io.EOF means that the
+// file is empty.
 func lineError(n int, err error) error {
 	if errors.Is(err, io.EOF) {
 		err = errors.New("empty: no header")
@@ -117,11 +122,14 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	return line, err
 }
 
+// readHeader reads and validates the first line. hasPromises reports whether the header has the key
+// "promises", because empty promises do not mean the same as none.
 func readHeader(lines *bufio.Reader) (head header, hasPromises bool, err error) {
 	line, err := readLine(lines)
 	if err != nil {
 		return head, false, err
 	}
+	// Look at the schema first, so that a file of another version is not blamed for unknown fields.
 	var version struct{ Schema string }
 	if err := json.Unmarshal(line, &version); err != nil {
 		return head, false, fmt.Errorf("not a header: %w", err)
@@ -133,7 +141,7 @@ func readHeader(lines *bufio.Reader) (head header, hasPromises bool, err error) 
 	return head, keys["promises"], cmp.Or(err, head.Validate())
 }
 
-// readEvent reads and validates the next line. After the last it returns io.EOF.
+// readEvent reads and validates the next line. After the last line it returns io.EOF.
 func readEvent(lines *bufio.Reader) (e Event, err error) {
 	line, err := readLine(lines)
 	if err != nil {
@@ -145,10 +153,10 @@ func readEvent(lines *bufio.Reader) (e Event, err error) {
 	}
 	required := []string{"at", "op", "phase", "client", "process"}
 	if e.Op == OpTamper && !keys["client"] && !keys["process"] {
-		required = []string{"at", "phase"}
+		required = []string{"at", "phase"} // no client is responsible for tampering
 	}
 	for _, key := range required {
-		if !keys[key] { // it would be taken for 0
+		if !keys[key] { // a missing field would be taken for 0
 			return e, fmt.Errorf("%s is missing", key)
 		}
 	}

@@ -19,7 +19,8 @@ func unmarshalStrict(line []byte, into any) (keys map[string]bool, err error) {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, errors.New("not a complete JSON object")
 		}
-		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its own text would list a whole struct
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			// The text of this error would spell out the whole struct type that textual has made.
 			return nil, fmt.Errorf("%s has the wrong type: %s", cmp.Or(wrong.Field, "the line"), wrong.Value)
 		}
 		return nil, err
@@ -30,8 +31,9 @@ func unmarshalStrict(line []byte, into any) (keys map[string]bool, err error) {
 	return readKeys(json.NewDecoder(bytes.NewReader(line)))
 }
 
-// readKeys reads one value and, if that is an object, returns its keys in lower case. It rejects
-// duplicate keys at any depth, of which encoding/json would keep the last, and null, which it would ignore.
+// readKeys reads one JSON value. If the value is an object, readKeys returns its keys in lower
+// case. It rejects two things at any depth that encoding/json would accept silently: duplicate
+// keys, of which the last would win, and null, which would be ignored.
 func readKeys(dec *json.Decoder) (map[string]bool, error) {
 	first, err := dec.Token()
 	if err == nil && first == nil {
@@ -61,6 +63,7 @@ func readKeys(dec *json.Decoder) (map[string]bool, error) {
 	return keys, err
 }
 
+// constant is an enumeration whose values have names, such as Op.
 type constant interface {
 	~uint8
 	fmt.Stringer

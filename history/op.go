@@ -7,6 +7,7 @@ type Op uint8
 
 // The operations of a history.
 const (
+	// opInvalid is the zero value, which no valid event has.
 	opInvalid Op = iota
 	// OpAcquire requests the lock: invoke, then ok (granted, with Token and Grant), fail
 	// (definitely not granted; Holder is the current holder, if the lock reported one) or info
@@ -24,11 +25,12 @@ const (
 	// OpCrash (info) records that the client crashed. All its processes stop, with their open
 	// operations, and all its holds end.
 	OpCrash
-	// OpRead and OpWrite (ok or fail) access the protected resource, and are recorded at the
-	// instant the resource accepted or rejected them. Fenced says whether it compared tokens. The
-	// resource is a counter: Value is the value read or written, and a write of v follows a read
-	// of v-1.
+	// OpRead (ok or fail) reads the resource that the lock protects. The resource is a counter, and
+	// Value is the value that was read. The event is recorded at the instant at which the resource
+	// accepted or rejected the access. Fenced says whether the resource compared tokens.
 	OpRead
+	// OpWrite (ok or fail) is like OpRead, but writes Value. A holder writes v after it has read
+	// v-1.
 	OpWrite
 	// OpResume (info) records that the client considers Grant valid again after an OpExpire
 	// or an OpLost.
@@ -50,48 +52,61 @@ const (
 	OpClose
 	// OpLoad (ok) records that the holder of Grant read Value from the data stored with the lock.
 	OpLoad
-	// OpStore sets that data to Value: invoke when the holder passes it to the lock, which
-	// persists it with a later write, and ok when the lock confirms that it is stored.
+	// OpStore sets the data stored with the lock to Value: invoke when the holder passes the value
+	// to the lock, which persists it with a later write, and ok when the lock confirms that the
+	// value is stored.
 	OpStore
 
-	// OpFault records an injected Fault: invoke when it fires, and ok when it ends. Client is its
-	// target, or 0 for the server. It belongs to no process, and is an excuse only in a probe.
+	// OpFault records an injected Fault: invoke when the fault fires, and ok when it ends. Client
+	// is its target, or 0 for the server. The event belongs to no process. Only in a probe does the
+	// checker use it to excuse the lock; other runs have Params.Disturbed for that.
 	OpFault
 
 	// The remaining operations occur only in probes, and belong to no process.
 
-	// OpStall (invoke, then ok) is a time in which the server answered nobody, with no fault active.
+	// OpStall (invoke, then ok) is a time in which the server answered nobody, although no fault
+	// was active.
 	OpStall
-	// OpStart (info) records that the client's new process has reached the server, or that a replica's has started.
+	// OpStart (info) records that the client's new process has reached the server. For a replica,
+	// it records that the process has started.
 	OpStart
-	// OpRequest (info) records that the client sent a request. Lock is set if the request names it. For a replica
-	// it records that the server got a request of its lock, and TTL is the lease that the request states.
+	// OpRequest (info) records that the client sent a request. Lock is set if the request names the
+	// lock. For a replica, the event records that the server got a request of the replica's lock,
+	// and TTL is the lease that the request states.
 	OpRequest
-	// OpExtend, OpReenter, OpLeave and OpDowngrade are calls on Grant: invoke, then ok, fail, or info if
-	// the lease has no such call. They are a manual renewal, a reentrant acquire, its release, and a
-	// downgrade, whose effect is also recorded as a release and an acquire.
+	// OpExtend is a manual renewal of Grant: invoke, then ok, fail, or info if the lease has no
+	// such call. The next three operations have the same phases.
 	OpExtend
+	// OpReenter is a reentrant acquire by the holder of Grant.
 	OpReenter
+	// OpLeave releases a reentrant acquire of Grant.
 	OpLeave
+	// OpDowngrade turns Grant into a shared grant. Its effect is also recorded as a release and an
+	// acquire.
 	OpDowngrade
 	// OpRepeat repeats the failed release of Grant: invoke, then ok, fail or info, as for OpRelease.
 	OpRepeat
 	// OpCancel (info) records that the caller canceled its call on Grant.
 	OpCancel
-	// OpWork and OpOutput (info) are a unit of work and any other line of output of a replica: a client that is an
-	// unmodified program. Detail has the text.
+	// OpWork (info) records a unit of work of a replica: something that only the holder of the lock
+	// may do. Detail has its text.
 	OpWork
+	// OpOutput (info) records a line of a replica's output that is not a unit of work. Detail has
+	// the line.
 	OpOutput
-	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is unknown. TTL is the
-	// lease that it took, or 0 if it left the lock free.
+	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is
+	// unknown. TTL is the lease that the replica took, or 0 if it left the lock free.
 	OpClaim
-	// OpExit records the end of a replica's process: ok for status 0, fail for any other, and info if it was killed.
+	// OpExit records the end of a replica's process: ok for status 0, fail for any other status,
+	// and info if the process was killed.
 	OpExit
-	// OpSubmit (info) records that the load has submitted Task. Its client is 0.
+	// OpSubmit (info) records that the load, which is the program that submits tasks, has submitted
+	// Task. Client is 0.
 	OpSubmit
 	// OpTask records that a replica has begun Task (invoke), or is done with it (ok).
 	OpTask
-	// OpDrain (invoke, then ok) is a time without faults in which the load is paused, so that all tasks can finish. Its client is 0.
+	// OpDrain (invoke, then ok) is a time without faults in which the load is paused, so that all
+	// tasks can finish. Client is 0.
 	OpDrain
 	// OpSkip (info) records that the script could not test what it was meant to. Detail says why.
 	OpSkip
@@ -149,9 +164,10 @@ type reference uint8
 const (
 	nothing reference = iota
 	aLock
-	aGrant // and its lock
+	aGrant // and also the lock of the grant
 )
 
+// String returns the name of o in a file, such as "acquire".
 func (o Op) String() string {
 	if int(o) < len(ops) {
 		return ops[o].name
@@ -170,15 +186,22 @@ type Phase uint8
 
 // The phases.
 const (
+	// PhaseInvalid is the zero value, which no valid event has.
 	PhaseInvalid Phase = iota
+	// Invoke is the beginning of an operation.
 	Invoke
+	// OK means that the operation has succeeded.
 	OK
+	// Fail means that the operation has certainly not taken effect.
 	Fail
+	// Info means that the outcome of the operation is unknown. It is also the phase of most events
+	// that are not calls, such as a crash.
 	Info
 )
 
 var phaseNames = [...]string{"invalid", "invoke", "ok", "fail", "info"}
 
+// String returns the name of p in a file, such as "invoke".
 func (p Phase) String() string {
 	if int(p) < len(phaseNames) {
 		return phaseNames[p]
@@ -213,13 +236,17 @@ type Mode uint8
 
 // The modes. The zero value is exclusive.
 const (
+	// Exclusive admits no other holder of the same permit.
 	Exclusive Mode = iota
+	// Shared admits other shared holders, as a read lock does.
 	Shared
 )
 
-// Excludes reports whether two holders with these modes cannot share a permit.
+// Excludes reports whether two holders with the modes m and other cannot share a permit. A lock has
+// one permit, unless it is a semaphore; see Promises.Holders.
 func (m Mode) Excludes(other Mode) bool { return m == Exclusive || other == Exclusive }
 
+// String returns "exclusive" or "shared".
 func (m Mode) String() string {
 	if m == Shared {
 		return "shared"

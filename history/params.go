@@ -15,7 +15,7 @@ import (
 const AllClients = -1
 
 // Params are the inputs of a verdict other than the events. With the zero value, leases never
-// expire, and properties that need an unset field are n/a.
+// expire. A property that needs a field which is not set is reported as not applicable.
 type Params struct {
 	// Kind says which workload produced the history. If it is empty, it follows from the other
 	// fields; see InferKind.
@@ -29,16 +29,16 @@ type Params struct {
 	Contract Contract `json:"contract,omitzero"`
 	// Promises are the guarantees that the lock is checked against.
 	Promises Promises `json:"promises"`
-	// HealAt and End are true times since the start of the run. No fault is active from HealAt
-	// on, and recording stopped at End. End 0 means the time of the last event.
+	// HealAt is the true time from which on no fault is active.
 	HealAt time.Duration `json:"heal_at,omitzero"`
-	End    time.Duration `json:"end,omitzero"`
+	// End is the true time at which recording stopped. 0 means the time of the last event.
+	End time.Duration `json:"end,omitzero"`
 	// LivenessTTLs is how long a requested lock may go without a grant after HealAt, in multiples
 	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set.
 	LivenessTTLs int `json:"liveness_ttls,omitzero"`
-	// RoundTrip is the longest round trip to the store without faults, and PollEvery the longest
-	// interval between two reads by a waiter.
+	// RoundTrip is the longest round trip to the store without faults.
 	RoundTrip time.Duration `json:"round_trip,omitzero"`
+	// PollEvery is the longest interval between two reads by a waiter.
 	PollEvery time.Duration `json:"poll_every,omitzero"`
 	// NoticeSlack is how late a running holder may be notified that its lease has ended.
 	NoticeSlack time.Duration `json:"notice_slack,omitzero"`
@@ -50,11 +50,14 @@ type Params struct {
 	// from the store; Client may be AllClients. If empty, every client counts as disturbed until
 	// HealAt.
 	Disturbed []Interval `json:"disturbed,omitzero"`
+	// Network describes the network and the store. Unlike Params.Disturbed, its intervals do not
+	// include the time that the lock's own timeouts add to a fault.
 	Network
 	// Stalls lists the intervals in which the host stalled, and with it every client and timer.
-	// Lateness is the longest scheduling delay of a timer or goroutine outside those intervals.
-	// Both extend every deadline.
-	Stalls   []Stall       `json:"stalls,omitzero"`
+	// Stalls extend the deadlines that the checker applies.
+	Stalls []Stall `json:"stalls,omitzero"`
+	// Lateness is the longest scheduling delay of a timer or goroutine outside the Stalls. It also
+	// extends those deadlines.
 	Lateness time.Duration `json:"lateness,omitzero"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so any
 	// lock may violate any property other than Promises.Recovery.
@@ -63,12 +66,13 @@ type Params struct {
 	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
-	// Profile must be set if Kind is a probe, whose history is also checked against all the
-	// default invariants. RequestTimeout is the timeout that the clients were given, and
-	// Strict makes every limitation a violation.
-	Profile        *Profile      `json:"profile,omitzero"`
+	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe,
+	// whose history is also checked against all the default invariants.
+	Profile *Profile `json:"profile,omitzero"`
+	// RequestTimeout is the timeout for one request that the clients of a probe were given.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
-	Strict         bool          `json:"strict,omitzero"`
+	// Strict makes every limitation a violation; see Contract.
+	Strict bool `json:"strict,omitzero"`
 }
 
 // Network describes the network and the store. Unlike Params.Disturbed, it allows nothing for the lock's own timeouts.
@@ -88,6 +92,7 @@ type Network struct {
 // Interval is the half-open interval [From, To) of one client, in true time since the start of
 // the run.
 type Interval struct {
+	// Client is the index of a client, or AllClients where that is allowed.
 	Client int           `json:"client"`
 	From   time.Duration `json:"from"`
 	To     time.Duration `json:"to"`
@@ -103,6 +108,14 @@ type Stall struct {
 // MaxDrift returns the largest clock error that can accumulate during one TTL, rounded up.
 func (p *Params) MaxDrift() time.Duration {
 	return time.Duration(scalePPM(int64(p.TTL), p.MaxClockDriftPPM))
+}
+
+// Stalled returns for how long the host stalled between two true times.
+func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
+	for _, s := range p.Stalls {
+		sum += max(0, min(s.To, to)-max(s.From, from))
+	}
+	return sum
 }
 
 // scalePPM returns d x ppm / 1e6, rounded up, without overflow for realistic values.
@@ -134,6 +147,7 @@ func (p *Params) Validate() error {
 	return err
 }
 
+// checkOrder returns an error that mentions what if an interval ends before it begins.
 func checkOrder(what string, from, to time.Duration) error {
 	if to < from {
 		return fmt.Errorf("invalid %s: %v to %v", what, from, to)
@@ -157,6 +171,7 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 // the values of LeasePromises, or were Forever and the lock now has a ttl. Other promises are
 // unchanged.
 func (p *Params) Set(name, value string) error {
+	// Build a JSON object that has only this field, and decode it into a copy of p.
 	text := value
 	if !json.Valid([]byte(value)) || strings.ContainsAny(value, "[{") { // neither a number nor a boolean
 		text = strconv.Quote(value)
@@ -171,8 +186,10 @@ func (p *Params) Set(name, value string) error {
 	if err := changed.UnmarshalJSON([]byte(text)); err != nil {
 		return fmt.Errorf("%s=%s: %w", name, value, err)
 	}
+	// Let the promises that were derived from the old lease follow the new lease.
 	if name == "ttl" || name == "max_clock_drift_ppm" {
-		was, now := LeasePromises(p.TTL, p.MaxClockDriftPPM), LeasePromises(changed.TTL, changed.MaxClockDriftPPM)
+		was := LeasePromises(p.TTL, p.MaxClockDriftPPM)
+		now := LeasePromises(changed.TTL, changed.MaxClockDriftPPM)
 		follow := func(promise *time.Duration, was, now time.Duration) {
 			if *promise == was || *promise == Forever && changed.TTL > 0 {
 				*promise = now

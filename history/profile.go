@@ -5,68 +5,86 @@ import (
 	"time"
 )
 
-// Profile describes a lock as measured in runs without faults. Durations are in true time.
+// Profile describes a lock as measured in runs without faults. Probes are planned from the profile,
+// and the checker scales its limits to it. Durations are in true time.
 type Profile struct {
+	// Lease is the validity that the holder reported. If the holder reported none, Lease is the
+	// part of Takeover in which tries were refused.
+	Lease Duration `json:"lease"`
 	// Takeover is the time from the grant to a holder that crashes at once, until the next grant.
-	// Lease is the validity that the holder reported, or else the part of Takeover in which tries were refused.
-	Lease    Duration `json:"lease"`
 	Takeover Duration `json:"takeover"`
-	// Renewed reports that a holder keeps the lock for longer than that. RenewEvery is the interval
-	// between its requests, or 0 if it sends none.
-	Renewed    bool     `json:"renewed,omitempty"`
+	// Renewed reports that a running holder keeps the lock for longer than Takeover.
+	Renewed bool `json:"renewed,omitempty"`
+	// RenewEvery is the interval between a holder's requests, or 0 if a holder sends none.
 	RenewEvery Duration `json:"renew_every,omitzero"`
-	// Files reports that the requests of a library are system calls on files, so it has no connection to lose.
+	// Files reports that the requests of a library are system calls on files, so the library has no
+	// connection to lose.
 	Files bool `json:"files,omitempty"`
-	// Session reports that a holder repeats only requests that an idle client sends too. Its leases then
-	// end with a session that is older than they are.
+	// Session reports that a holder repeats only requests that an idle client sends too. A lease
+	// then ends with the session of its client, which began before the grant.
 	Session bool `json:"session,omitempty"`
 	// Permanent reports that the lock was not seen to expire. Lease and Takeover are then the ttl.
 	Permanent bool `json:"permanent,omitempty"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
-	// Manual reports that a lease can be renewed manually, and Closes that a client can be closed.
+	// Manual reports that a lease can be renewed manually.
 	Manual bool `json:"manual,omitempty"`
+	// Closes reports that a client can be closed.
 	Closes bool `json:"closes,omitempty"`
 	// PollEvery is the interval between a waiter's requests, or 0 if it does not poll.
 	PollEvery Duration `json:"poll_every,omitzero"`
 	// HandOff is the time from a release to the grant to a waiter.
 	HandOff Duration `json:"hand_off,omitzero"`
-	// Deadline, LossSignal and Tokens report how a holder can tell that its lease has ended.
-	Deadline   bool `json:"deadline,omitempty"`
+	// Deadline reports that a lease tells its holder when it will expire. For an application, it
+	// reports that the requests of the lock state Lease.
+	Deadline bool `json:"deadline,omitempty"`
+	// LossSignal reports that the lock notifies a holder when its lease is lost.
 	LossSignal bool `json:"loss_signal,omitempty"`
-	Tokens     bool `json:"tokens,omitempty"`
-	// OtherLacksDeadline reports that the clients c1, c3 and so on run another subject, which has no deadline.
+	// Tokens reports that grants have fencing tokens.
+	Tokens bool `json:"tokens,omitempty"`
+	// OtherLacksDeadline reports that the clients with an odd index run a second subject, whose
+	// leases have no deadline.
 	OtherLacksDeadline bool `json:"other_lacks_deadline,omitempty"`
-	// Work is set if the clients are replicas of an application. Deadline then reports that its requests state Lease.
+	// Work is set if the clients are replicas of an application.
 	Work Work `json:"work,omitzero"`
 }
 
-// Work describes an application as measured without faults.
+// Work describes an application as measured without faults. A unit of work is a request or a line
+// of output that only the holder of the lock may produce. The replica that works is the leader, and
+// the others are standbys.
 type Work struct {
-	// Every is the longest time between two units of work, and Startup that from a replica's start to its first.
-	Every   Duration `json:"every"`
+	// Every is the longest time between two units of work.
+	Every Duration `json:"every"`
+	// Startup is the time from a replica's start to its first unit of work.
 	Startup Duration `json:"startup"`
 	// Ready is how long a standby must have run to be able to take over.
 	Ready Duration `json:"ready,omitzero"`
-	// Leader and Standby say what a replica keeps sending in each role.
-	Leader  Traffic `json:"leader,omitzero"`
+	// Leader says what the leader keeps sending.
+	Leader Traffic `json:"leader,omitzero"`
+	// Standby says what a standby keeps sending.
 	Standby Traffic `json:"standby,omitzero"`
-	// Job reports that a replica exits when it has worked. If later ones find nothing to do, Once is how long it worked.
-	Job  bool     `json:"job,omitempty"`
+	// Job reports that a replica exits when it has done its work.
+	Job bool `json:"job,omitempty"`
+	// Once is how long a job worked, if replicas that start later find nothing left to do.
+	// Otherwise it is 0.
 	Once Duration `json:"once,omitzero"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
-	// AmbiguousWork has a line for each kind of request that is work although its reply, such as 0, looks like a refusal.
+	// AmbiguousWork has a line for each kind of request that counts as work although its reply,
+	// such as 0, looks like a refusal.
 	AmbiguousWork string `json:"ambiguous_work,omitempty"`
-	// LockRequests is a regular expression for the lock's own requests. The empty one stands for all but work.
+	// LockRequests is a regular expression for the lock's own requests. If it is empty, every
+	// request that is not work belongs to the lock.
 	LockRequests string `json:"lock_requests,omitempty"`
-	// Tasks describes an application with tasks. Each that begins counts as a unit of work.
+	// Tasks describes an application with tasks. The beginning of a task counts as a unit of work.
 	Tasks TaskProfile `json:"tasks,omitzero"`
 }
 
-// Traffic says whether a replica sends requests of its lock, and whether it sends others.
+// Traffic says which requests a replica sends.
 type Traffic struct {
+	// Lock reports that the replica sends requests of its lock.
 	Lock bool `json:"lock,omitempty"`
+	// Work reports that the replica sends other requests.
 	Work bool `json:"work,omitempty"`
 }
 
@@ -76,12 +94,4 @@ const maxProfileTime = 720 * time.Hour
 // Validate returns an error if a duration is out of range.
 func (m Profile) Validate() error {
 	return checkDurations("profile:", reflect.ValueOf(m), maxProfileTime)
-}
-
-// Stalled returns for how long the host stalled between two true times.
-func (p *Params) Stalled(from, to time.Duration) (sum time.Duration) {
-	for _, s := range p.Stalls {
-		sum += max(0, min(s.To, to)-max(s.From, from))
-	}
-	return sum
 }

@@ -28,8 +28,9 @@ const (
 )
 
 // Promises are the guarantees that a lock under test claims, and is checked against. A property
-// that it does not promise is n/a. The zero value promises only mutual exclusion. Durations are
-// in true time and apply to a holder that is running.
+// that the lock does not promise is reported as not applicable (n/a). The zero value promises only
+// mutual exclusion. Durations are in true time and apply to a holder that is running. A client is
+// undisturbed if no fault has hit it; see Params.Disturbed.
 type Promises struct {
 	// Holders is the maximum number of concurrent holders: the permits of a semaphore. All shared
 	// holders together take one permit. 0 means 1. Properties that assume a single holder are n/a
@@ -64,8 +65,9 @@ type Promises struct {
 	// CallLimit is the maximum duration of a release, renewal or close, and of an acquire after
 	// its caller gave up. 0 means no limit.
 	CallLimit time.Duration `json:"call_limit,omitzero"`
-	// TryRoundTrips limits an undisturbed acquire that does not wait to one poll and this many round
-	// trips of every client, each of which may get to the store first. It needs CallLimit. 0 means no limit.
+	// TryRoundTrips limits the duration of an undisturbed acquire that does not wait: it may take
+	// one poll interval and this many round trips of every client, because every other client may
+	// get to the store first. It needs CallLimit. 0 means no limit.
 	TryRoundTrips int `json:"try_round_trips,omitzero"`
 	// RenewEvery is the maximum interval between a running client's renewals of an automatically
 	// renewed lease. 0 means no limit.
@@ -110,16 +112,17 @@ type Resilience struct {
 	// MaxQuietRoundTrip, if greater, replaces MaxRoundTrip while nobody else wants the lock and
 	// there is no outage.
 	MaxQuietRoundTrip time.Duration `json:"max_quiet_round_trip,omitzero"`
-	// MaxOutage extends MaxRoundTrip to a holder that is cut off from the store for at most this
-	// long. The two share one budget: half of MaxRoundTrip leaves half of MaxOutage.
+	// MaxOutage extends the promise of MaxRoundTrip to a holder that is cut off from the store for
+	// at most this long. The two limits share one budget: a holder whose round trip takes half of
+	// MaxRoundTrip survives an outage of half of MaxOutage.
 	MaxOutage time.Duration `json:"max_outage,omitzero"`
 }
 
 // Fairness has the promises about the order in which waiters are granted the lock.
 type Fairness struct {
 	// WaitGrants is the maximum number of grants to other clients while one client waits, in the
-	// absence of faults. For a reader, those to other readers in the last HandOff of its wait do not
-	// count. 0 means no limit.
+	// absence of faults. If the waiter is a reader, grants to other readers in the last HandOff of
+	// its wait do not count. 0 means no limit.
 	WaitGrants int `json:"wait_grants,omitzero"`
 	// WaitRoundTrips is how many of its own round trips an undisturbed acquire may need to take its
 	// place among the waiters, or to leave it. The other promises of order apply from then on.
@@ -128,8 +131,9 @@ type Fairness struct {
 	// acquire that began at least this much later. 0 means no fairness.
 	FairAfter time.Duration `json:"fair_after,omitzero"`
 	// StrictOrder promises that an undisturbed waiter is not overtaken by any acquire that began
-	// after it had its place, unless both are readers. That includes tries, takeovers and disturbed
-	// clients. It requires WaitRoundTrips, and FairAfter for histories in which round trips are unknown.
+	// after the waiter had its place, unless both are readers. Not even a try, a takeover or a
+	// disturbed client may overtake the waiter. StrictOrder requires WaitRoundTrips, and FairAfter
+	// for histories in which round trips are unknown.
 	StrictOrder bool `json:"strict_order,omitzero"`
 	// Reserves weakens GrantsFree and Exact: a free lock may be refused, without naming a holder,
 	// while another acquire is next in line.
@@ -138,22 +142,26 @@ type Fairness struct {
 
 // Cleanup says what an acquire may leave behind in the store, where it delays others.
 type Cleanup struct {
-	// Withdraws promises that a failed acquire undoes its writes, including one that is still on its
-	// way, and keeps trying for this long. If its client recovers from a fault in that time, HandOff and
-	// GrantsFree apply. 0 means that a disturbed acquire may block the lock until somebody takes it over.
+	// Withdraws promises that a failed acquire undoes its writes, including a write that is still
+	// on its way, and keeps trying to do so for this long. If the client recovers from a fault in
+	// that time, HandOff and GrantsFree apply. 0 means that a disturbed acquire may block the lock
+	// until somebody takes the lock over.
 	Withdraws time.Duration `json:"withdraws,omitzero"`
-	// DeadWaiters extends HandOff while a waiter that crashed or was disturbed may still have its place.
-	// It also means that a client that asks again comes after the waiters that have crashed by then.
+	// DeadWaiters extends HandOff by this much while a waiter that crashed or was disturbed may
+	// still have its place. If it is set, a client that asks again also comes after the waiters
+	// that have crashed by then.
 	DeadWaiters time.Duration `json:"dead_waiters,omitzero"`
-	// RevivesReaders and RevivesWriters are for a lock that deletes the key of such a holder. No client can
-	// stop a late or repeated request from creating that key again. So a disturbed acquire in that
-	// mode, whatever its result, may block the lock until somebody takes it over.
+	// RevivesReaders is for a lock that deletes a reader's key to release it. No client can stop a
+	// late or repeated request from creating that key again. So a disturbed shared acquire,
+	// whatever its result, may block the lock until somebody takes the lock over.
 	RevivesReaders bool `json:"revives_readers,omitzero"`
+	// RevivesWriters is like RevivesReaders, for exclusive acquires.
 	RevivesWriters bool `json:"revives_writers,omitzero"`
 }
 
 var releaseProofNames = [...]string{"nothing", "gone", "held"}
 
+// String returns "nothing", "gone" or "held".
 func (r ReleaseProof) String() string {
 	if int(r) < len(releaseProofNames) {
 		return releaseProofNames[r]
@@ -207,17 +215,24 @@ func (p *Promises) UnmarshalJSON(b []byte) error {
 	return cmp.Or(err, p.Validate())
 }
 
-// LeasePromises returns the promises of a simple lease lock whose clocks drift by at most
-// driftPPM: a contender waits for ttl on its own clock, a holder trusts its lease for ttl x (1 -
-// drift) on its own, and responses come from the store. They are the default for a header without
-// promises.
+// LeasePromises returns the promises of a simple lease lock whose clocks drift by at most driftPPM
+// parts per million. In such a lock, a client that wants to take over waits for ttl on its own
+// clock, a holder trusts its lease for ttl x (1 - drift) on its own clock, and all responses come
+// from the store. These promises are the default for a header that has none.
 func LeasePromises(ttl time.Duration, driftPPM int64) Promises {
 	if ttl == 0 {
 		return Promises{Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
 	}
 	margin := time.Duration(scalePPM(int64(ttl), driftPPM))
-	return Promises{ShortestLease: ttl - margin, ShortestHold: max(0, ttl-2*margin),
-		Release: ReleaseProvesHeld, NoRetake: true, EndIsFinal: true}
+	return Promises{
+		// The clock of a client that takes over may run fast.
+		ShortestLease: ttl - margin,
+		// The holder gives up one margin early, and its own clock may run fast too.
+		ShortestHold: max(0, ttl-2*margin),
+		Release:      ReleaseProvesHeld,
+		NoRetake:     true,
+		EndIsFinal:   true,
+	}
 }
 
 // String returns the promises as a comma-separated list in English.

@@ -2,14 +2,15 @@ package history
 
 import "fmt"
 
-// Delivery declares what must happen to a task that a fault interrupts. It is empty for a program without tasks.
+// Delivery declares what must happen to a task that a fault interrupts. It is empty for a program
+// without tasks.
 type Delivery string
 
 // The kinds of delivery.
 const (
 	// AtLeastOnce means that the task must finish in some replica.
 	AtLeastOnce Delivery = "at-least-once"
-	// AtMostOnce means that it must not begin again.
+	// AtMostOnce means that the task must not begin again.
 	AtMostOnce Delivery = "at-most-once"
 )
 
@@ -21,17 +22,23 @@ func (d Delivery) validate() error {
 	return nil
 }
 
-// TaskProfile describes the tasks of an application, as measured without faults.
+// TaskProfile describes the tasks of an application, as measured without faults. The load is the
+// program that submits the tasks.
 type TaskProfile struct {
-	// Ends reports that the history shows when a task is done. Length is then the longest time that one took.
-	Ends   bool     `json:"ends,omitempty"`
+	// Ends reports that the history shows when a task is done.
+	Ends bool `json:"ends,omitempty"`
+	// Length is the longest time that a task took. It is known only if Ends is set.
 	Length Duration `json:"length,omitzero"`
-	// Loaded reports that a load submits tasks. If it prints their IDs, Submits is a regular expression for those lines.
-	Loaded  bool   `json:"loaded,omitempty"`
+	// Loaded reports that there is a load.
+	Loaded bool `json:"loaded,omitempty"`
+	// Submits is a regular expression for the lines in which the load prints the ID of a task that
+	// it has submitted. It is empty if the load prints no IDs.
 	Submits string `json:"submits,omitempty"`
-	// Ignored is a line of the load that Submits does not match, although it may name a task.
+	// Ignored is a line of the load's output that Submits does not match, although the line may
+	// name a task.
 	Ignored string `json:"ignored,omitempty"`
-	// Claim and Ack have a line for each kind of request that a replica sends just before a task, and just after it.
+	// Claim has a line for each kind of request that a replica sends just before a task.
 	Claim string `json:"claim,omitempty"`
-	Ack   string `json:"ack,omitempty"`
+	// Ack has a line for each kind of request that a replica sends just after a task.
+	Ack string `json:"ack,omitempty"`
 }
