@@ -29,4 +29,6 @@ func ExampleDecisive() {
 	}
 	// Output:
 	// violation of mutual-exclusion
+	// 1s c0 acquire ok a (grant 1)
+	// 3s c1 acquire ok a (grant 2)
 }
