@@ -265,7 +265,7 @@ func TestAPIListFindsChanges(t *testing.T) {
 		{"var Err", "var err", "-var Err = errors.New(...)"},
 		// None of these changes the API.
 		{"a, b int", "c int, d int", ""},
-		{"hidden int", "", ""},
+		{"hidden int", "other bool", ""},
 		{"body()", "", ""},
 		{"text", "other", ""},
 	} {
