@@ -19,8 +19,9 @@ const (
 // ParseEffects parses the value of --faults for a world that can inject the given effects: "none", or a
 // comma-separated list of effects, groups and "all". Each effect is returned once, in the order of [fault.Effects].
 //
-// "all" and the groups select the injectable effects for which [faulttable.Info.InAll] is true, and it is an error if there
-// are none. An effect that is named, as in "all,lost-write", is returned in any case.
+// "all" and the groups select the injectable effects for which [faulttable.Info.InAll] is true,
+// and it is an error if there are none. An effect that is named, as in "all,lost-write", is returned
+// in any case.
 func ParseEffects(s string, injectable []fault.Effect) ([]fault.Effect, error) {
 	if strings.TrimSpace(s) == wordNone {
 		return nil, nil

@@ -241,14 +241,20 @@ func addIfDisjoint(plan fault.Plan, f fault.Fault) fault.Plan {
 // pickRequests draws the requests that a fault applies to.
 func (gen *generator) pickRequests(cand candidate, t *fault.Trigger) {
 	draw := cand.draw
-	classes := [...]fault.Class{fault.AllRequests, fault.AllRequests, fault.AllRequests, fault.AllRequests, fault.Writes, fault.Writes, fault.Reads, fault.Waits}
+	classes := [...]fault.Class{
+		fault.AllRequests, fault.AllRequests, fault.AllRequests, fault.AllRequests,
+		fault.Writes, fault.Writes, fault.Reads, fault.Waits,
+	}
 	if t.Moment != "" {
 		t.Moment = fault.Moment(cand.info.Moments[draw.below(int64(len(cand.info.Moments)))])
 	}
 	if t.Nth > 0 {
 		t.Nth = 1 + int(draw.below([...]int64{1, 2, 4, 16}[draw.below(4)]))
 		// Most lock bugs show around a write.
-		classes = [...]fault.Class{fault.Writes, fault.Writes, fault.Writes, fault.Writes, fault.Reads, fault.AllRequests, fault.AllRequests, fault.Waits}
+		classes = [...]fault.Class{
+			fault.Writes, fault.Writes, fault.Writes, fault.Writes,
+			fault.Reads, fault.AllRequests, fault.AllRequests, fault.Waits,
+		}
 	}
 	if !gen.NoClasses && (cand.info.ByClass || cand.form.AtRequest()) {
 		t.Class = classes[source{draw.chooser, draw.stream + "/ops"}.below(8)]

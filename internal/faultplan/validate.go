@@ -50,7 +50,8 @@ func Validate(plan fault.Plan, l Limits) error {
 			return fmt.Errorf("fault %d (%s): %w", i+1, f, err)
 		}
 		if j, ok := last[trackOf(f)]; ok && overlaps(f, plan[j]) {
-			return fmt.Errorf("fault %d (%s): Start: %s overlaps fault %d (%s) of the same effect and target", i+1, f, f.Start, j+1, plan[j])
+			return fmt.Errorf("fault %d (%s): Start: %s overlaps fault %d (%s) of the same effect and target",
+				i+1, f, f.Start, j+1, plan[j])
 		}
 		last[trackOf(f)] = i
 	}

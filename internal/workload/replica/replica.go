@@ -36,7 +36,7 @@ type journal struct {
 	// Group.Lock.
 	mu sync.Mutex
 	// advances reports whether an event shows the application making progress; see
-	// history.Work.Progress. It remembers earlier events, so it must be called for each event in
+	// worklog.Progress. It remembers earlier events, so it must be called for each event in
 	// turn.
 	advances func(history.Event) bool
 }
