@@ -57,7 +57,7 @@ func acquireCommand() *cobra.Command {
 	listVar(fl, &c.Clients, strconv.Atoi, "clients", fmt.Sprintf("numbers of clients for hand-off and burst (default %d)", bench.DefaultClients))
 	listVar(fl, &c.Rates, func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }, "rate",
 		"acquires per second in the other cases (default: a rate that does not load the server)")
-	fl.IntVar(&c.Samples, "samples", bench.DefaultSamples, "samples per row")
+	fl.IntVar(&c.Samples, "samples", bench.DefaultSamples, "acquires to time per row")
 	fl.DurationVar(&c.Duration, "duration", bench.DefaultAcquireDuration, "time limit per row, even if samples are missing")
 	return cmd
 }
@@ -90,10 +90,10 @@ terminate, which sends SIGTERM.`,
   lockbench failover --backend etcd --work '^tick' -- etcdctl lock {lock} ./job`,
 		Args: f.application.Args,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if f.application.Given() && !cmd.Flags().Changed("trials") {
-				c.Trials = 0
+			if f.application.Given() && !cmd.Flags().Changed("samples") {
+				c.Samples = 0
 			}
-			if err := cli.Positive(cmd, "ttl", "renew", "trials", "duration", "parallel"); err != nil {
+			if err := cli.Positive(cmd, "ttl", "renew", "samples", "duration", "parallel"); err != nil {
 				return err
 			}
 			c.Faults = faults.all()
@@ -108,9 +108,10 @@ terminate, which sends SIGTERM.`,
 	faults.register(fl, bench.Conditions()...)
 	f.application.Register(fl)
 	listVar(fl, &c.Failures, word[fault.Effect], "failures", "failures to measure (default crash,partition)")
-	fl.IntVar(&c.Trials, "trials", bench.DefaultSamples, fmt.Sprintf("failovers per row; %d for an application", bench.DefaultApplicationTrials))
+	fl.IntVar(&c.Samples, "samples", bench.DefaultSamples,
+		fmt.Sprintf("failovers to time per row; %d for an application", bench.DefaultApplicationSamples))
 	fl.DurationVar(&c.Duration, "duration", 0,
-		fmt.Sprintf("time limit per row, even if trials are missing (default %d ttl)", bench.DefaultFailoverTTLs))
+		fmt.Sprintf("time limit per row, even if samples are missing (default %d ttl)", bench.DefaultFailoverTTLs))
 	fl.IntVar(&c.Parallel, "parallel", 0, "number of locks that a holder has when it fails (default depends on the server's speed)")
 	return cmd
 }
@@ -189,7 +190,7 @@ or reference/fair as the first subject.`,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.Faults, err = faults.one(cmd)
-			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "rounds"), lookup.CheckBackend(f.backend)); err != nil {
+			if err := cmp.Or(err, cli.Positive(cmd, "ttl", "renew", "clients", "samples"), lookup.CheckBackend(f.backend)); err != nil {
 				return err
 			}
 			f.subject, names = choosePeers(f.backend, names)
@@ -216,7 +217,8 @@ or reference/fair as the first subject.`,
 	faults.register(fl, bench.Conditions()...)
 	fl.StringArrayVar(&names, "subject", nil, "lock to compare, may be repeated: "+subjectUsage+" (default: the built-in peers of the backend)")
 	fl.IntVar(&c.Clients, "clients", bench.DefaultClients, "number of clients for hand-off and burst")
-	fl.IntVar(&c.Rounds, "rounds", bench.DefaultRounds, "number of times to measure each lock")
+	fl.IntVar(&c.Samples, "samples", bench.DefaultPeersSamples,
+		"acquires to time per lock and case, in rounds of up to 100; each round also adds 30 failovers")
 	return cmd
 }
 

@@ -35,7 +35,7 @@ func TestSignalInterruptsBenchmark(t *testing.T) {
 		args   []string
 	}{
 		{"SIGINT during acquire", os.Interrupt, []string{"acquire", "--cases", "hand-off", "--duration", "1h", "--samples", "1000000"}},
-		{"SIGHUP during failover", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--processes", "--trials", "100000", "--duration", "1h"}},
+		{"SIGHUP during failover", syscall.SIGHUP, []string{"failover", "--ttl", "300ms", "--processes", "--samples", "100000", "--duration", "1h"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			temp, work := t.TempDir(), t.TempDir()

@@ -115,7 +115,7 @@ func (c AcquireConfig) Validate() error {
 		distinct("case", c.Cases),
 		distinct("clients", c.Clients),
 		distinct("rate", c.Rates),
-		validateEffort("samples", c.Samples, c.Duration),
+		validateEffort(c.Samples, c.Duration),
 		conditions(c.Faults).validate(),
 		c.Target.Validate(),
 	)
@@ -144,11 +144,10 @@ func distinct[T comparable](what string, list []T) error {
 	return nil
 }
 
-// validateEffort checks the number of samples n and the time limit d of a cell. what is the name of
-// n in the error message.
-func validateEffort(what string, n int, d time.Duration) error {
+// validateEffort checks the number of samples n and the time limit d of a cell.
+func validateEffort(n int, d time.Duration) error {
 	if n < 1 || n > maxSamples {
-		return fmt.Errorf("%s %d is not between 1 and %s", what, n, humanize.Count(maxSamples))
+		return fmt.Errorf("samples %d is not between 1 and %s", n, humanize.Count(maxSamples))
 	}
 	if d <= 0 || d > 24*time.Hour {
 		return fmt.Errorf("duration %s is not between 0 and 24h", d)

@@ -31,22 +31,22 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// DefaultApplicationTrials is the default number of failovers in each cell for an application. It
+// DefaultApplicationSamples is the default number of failovers in each cell for an application. It
 // is enough for a median with a confidence interval. It is much less than DefaultSamples because
 // each trial must start new processes.
-const DefaultApplicationTrials = 10
+const DefaultApplicationSamples = 10
 
 // validateApplication is Validate for a subject that is an application.
 func (c FailoverConfig) validateApplication() error {
 	hasSettings := c.Parallel != 0 || c.Duration != 0 || c.RenewEvery != 0
 	if hasSettings || len(slices.Concat(c.Faults...)) > 0 {
 		return errors.New("an application is measured with its own settings and without further faults; " +
-			"only its failures and trials can be chosen")
+			"only its failures and samples can be chosen")
 	}
 	return cmp.Or(
 		known("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
 		distinct("failure", c.Failures),
-		validateEffort("trials", cmp.Or(c.Trials, 1), 1),
+		validateEffort(cmp.Or(c.Samples, 1), 1),
 		c.Subject.Application.Validate(),
 	)
 }
@@ -99,7 +99,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		}
 		var t tally
 		var all sync.WaitGroup
-		errs := make([]error, cmp.Or(c.Trials, DefaultApplicationTrials))
+		errs := make([]error, cmp.Or(c.Samples, DefaultApplicationSamples))
 		room := make(chan struct{}, limiter.Workers(s)) // limits how many trials run at once
 		for trial := range errs {
 			s := s

@@ -139,7 +139,7 @@ func TestTwoHoldersAreReported(t *testing.T) {
 	broken := simulated(grantAll(t))
 	for name, r := range map[string]*result.Result{
 		"acquire":  must(t)(bench.Acquire(t.Context(), bench.AcquireConfig{Target: broken, Cases: []bench.Case{bench.HandOff, bench.Burst}, Samples: 20})),
-		"failover": must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: broken, Trials: 10})),
+		"failover": must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: broken, Samples: 10})),
 		"tune":     must(t)(bench.Tune(t.Context(), bench.TuneConfig{Target: broken})),
 	} {
 		if !r.Failed || !strings.HasPrefix(r.Answer, "Two clients held the lock at once.") || len(r.Cells) == 0 {
@@ -177,7 +177,7 @@ func TestInterruptionKeepsWhatWasMeasured(t *testing.T) {
 	ctx, target := interrupted("2 of")
 	check(bench.Acquire(ctx, bench.AcquireConfig{Target: target, Samples: 20}))
 	ctx, target = interrupted("2 of")
-	check(bench.Failover(ctx, bench.FailoverConfig{Target: target, Trials: 20}))
+	check(bench.Failover(ctx, bench.FailoverConfig{Target: target, Samples: 20}))
 	ctx, target = interrupted("ttl 8s")
 	check(bench.Tune(ctx, bench.TuneConfig{Target: target, Needs: result.Needs{MaxFailover: 9500 * ms}}))
 	ctx, target = interrupted("final trial")

@@ -45,9 +45,9 @@ type FailoverConfig struct {
 	// Faults lists sets of background faults, such as latency; see [Conditions]. Each failure is
 	// measured once under each set. The default is one measurement without background faults.
 	Faults []fault.Plan
-	// Trials is the number of failovers to time for each cell. Zero means DefaultSamples, or
-	// DefaultApplicationTrials for an application.
-	Trials int
+	// Samples is the number of failovers to time for each cell. Zero means DefaultSamples, or
+	// DefaultApplicationSamples for an application.
+	Samples int
 	// Duration is the time after which a cell ends even if it has fewer trials. Zero means
 	// DefaultFailoverTTLs times the ttl.
 	Duration time.Duration
@@ -79,7 +79,7 @@ func (c FailoverConfig) Validate() error {
 	return cmp.Or(
 		known("failure", c.Failures, Failures()),
 		distinct("failure", c.Failures),
-		validateEffort("trials", cmp.Or(c.Trials, 1), cmp.Or(c.Duration, 1)),
+		validateEffort(cmp.Or(c.Samples, 1), cmp.Or(c.Duration, 1)),
 		conditions(c.Faults).validate(),
 		c.Target.Validate(),
 	)
@@ -217,7 +217,7 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Trials = cmp.Or(c.Trials, DefaultSamples)
+	c.Samples = cmp.Or(c.Samples, DefaultSamples)
 	c.Duration = cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL)
 	c.Parallel = cmp.Or(c.Parallel, parallel)
 	f := &failer{session: s, c: c}
@@ -270,13 +270,13 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	if failure == NoFailure {
 		return f.watch(max(f.c.Duration, PartitionPeriod*partition), limit, t)
 	}
-	w := f.newWindow(f.c.Trials, f.c.Duration, steady)
+	w := f.newWindow(f.c.Samples, f.c.Duration, steady)
 	minBatches := 1
 	if partition > 0 {
 		minBatches = PartitionPeriod // one batch for each part of the period
 	}
 	// batches is the number of batches that the trials are expected to take.
-	batches := (f.c.Trials + f.c.Parallel - 1) / f.c.Parallel
+	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
 	// lost counts the locks that the holder lost before it was made to fail.
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
@@ -284,7 +284,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 		// Shrink the last batch to the trials that remain. With partitions, all batches keep the
 		// same size, so that each part of the period has the same weight.
 		if partition == 0 {
-			n = min(n, max(f.c.Trials-t.count(), minParallel))
+			n = min(n, max(f.c.Samples-t.count(), minParallel))
 		}
 		b, err := f.newBatch(holder, waiter, n, limit)
 		if err == nil {

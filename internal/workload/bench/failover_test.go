@@ -60,14 +60,14 @@ func TestFailoverReportsOverlapWithoutFailure(t *testing.T) {
 		lease, err := withoutRenewal(ctx, l, name)
 		return overclaiming{lease}, err
 	})
-	if r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(subject), Failures: crash, Trials: 10})); !r.Failed {
+	if r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(subject), Failures: crash, Samples: 10})); !r.Failed {
 		t.Error(r.Answer)
 	}
 }
 
 func TestFailoverMeetsLongPartition(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: reference(t), Failures: crash, Trials: 10, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
+		Target: reference(t), Failures: crash, Samples: 10, Parallel: 5, Faults: []fault.Plan{{}, {{Effect: fault.Partition, Duration: time.Minute}}, {{Effect: fault.Latency, Amount: int64(2 * ms)}}},
 	}))
 	wantBetween(t, "the slowest", time.Duration(r.Cells[1].Distributions[0].Max), 2*ttl, 70*time.Second)
 	wantText(t, r.Answer, "With partition 1m0s") // the worst row, not the last
@@ -86,7 +86,7 @@ func TestFailoverFaultsReachTheTakeover(t *testing.T) {
 
 func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
 	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{
-		Target: simulated(builtIn(t, "lockgate-2020")), Failures: crash, Trials: 50, Faults: []fault.Plan{{}, {{Effect: fault.ClockOffset, Amount: int64(-ttl)}}, {{Effect: fault.ClockOffset, Amount: int64(2 * ttl)}}},
+		Target: simulated(builtIn(t, "lockgate-2020")), Failures: crash, Samples: 50, Faults: []fault.Plan{{}, {{Effect: fault.ClockOffset, Amount: int64(-ttl)}}, {{Effect: fault.ClockOffset, Amount: int64(2 * ttl)}}},
 	}))
 	// A holder whose clock is ahead writes a later expiry, and one that is behind loses the lock at once.
 	wantBetween(t, "the delay", quantile(t, r.Cells[1], 0.5)-quantile(t, r.Cells[0], 0.5), ttl*3/4, ttl*5/4)
@@ -96,7 +96,7 @@ func TestFailoverClockSkewReachesWallClockLock(t *testing.T) {
 }
 
 func TestFailoverChecksTheOldHolder(t *testing.T) {
-	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []fault.Effect{fault.Crash, fault.Pause}, Trials: 20}))
+	r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(builtIn(t, "lockgate-2020")), Failures: []fault.Effect{fault.Crash, fault.Pause}, Samples: 20}))
 	if r.Cells[0].Overlaps != 0 || r.Cells[1].Overlaps == 0 {
 		t.Errorf("%+v", r.Cells)
 	}
@@ -104,7 +104,7 @@ func TestFailoverChecksTheOldHolder(t *testing.T) {
 
 func TestFailoverNotesIgnoredTTL(t *testing.T) {
 	for _, own := range []time.Duration{300 * ms, 6 * time.Second, time.Minute} {
-		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(fixedTTL(t, own)), Trials: 20}))
+		r := must(t)(bench.Failover(t.Context(), bench.FailoverConfig{Target: simulated(fixedTTL(t, own)), Samples: 20}))
 		wantText(t, strings.Join(r.Notes, "\n"), "does not seem to use the ttl")
 		if own == time.Minute && (!r.Incomplete || len(r.Cells[0].Distributions) > 0 || !strings.Contains(r.Answer, "20 of 20 took over 20s")) {
 			t.Errorf("%+v", r)

@@ -29,18 +29,18 @@ type PeersConfig struct {
 	Clients int
 	// Faults has the background faults under which all locks are measured; see [Conditions].
 	Faults fault.Plan
-	// Rounds is the number of rounds. In one round, each lock has one turn at being measured. Zero
-	// means DefaultRounds.
-	Rounds int
+	// Samples is the number of acquires to time for each lock and case. They are taken in rounds, in
+	// each of which every lock has one turn at being measured. Zero means DefaultPeersSamples.
+	Samples int
 }
 
 const (
-	// DefaultRounds is the default of PeersConfig.Rounds. Every second round takes the locks in
-	// reverse order, so two rounds are the fewest that favor no lock by its position.
-	DefaultRounds = 2
-	// roundSamples is the number of samples that a lock takes for each case in one round.
+	// DefaultPeersSamples is the default of PeersConfig.Samples. Every second round takes the locks
+	// in reverse order, so two rounds are the fewest that favor no lock by its position.
+	DefaultPeersSamples = 2 * roundSamples
+	// roundSamples is the most samples that a lock takes for each case in one round.
 	roundSamples = 100
-	// roundDuration is the time after which a case ends even if it has fewer than roundSamples.
+	// roundDuration is the time after which a case ends even if samples are missing.
 	roundDuration = 2 * time.Second
 	// roundFailovers is the number of failovers that each round adds for a lock. The failovers are
 	// all measured after the last round, with half this number of locks failing at a time.
@@ -66,23 +66,32 @@ func (c PeersConfig) targets() []Target {
 	return all
 }
 
+// rounds returns the number of rounds, and the number of samples in each. The rounds are of equal
+// size, so together they may have a few more samples than c asks for.
+func (c PeersConfig) rounds() (n, samples int) {
+	total := cmp.Or(c.Samples, DefaultPeersSamples)
+	n = (total + roundSamples - 1) / roundSamples
+	return n, (total + n - 1) / n
+}
+
 // acquireConfig returns what is measured in one turn of the lock t.
 func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
+	_, samples := c.rounds()
 	return AcquireConfig{
 		Target:   t,
 		Cases:    []Case{Uncontended, HandOff, Burst},
 		Clients:  []int{cmp.Or(c.Clients, DefaultClients)},
 		Faults:   []fault.Plan{c.Faults},
-		Samples:  roundSamples,
+		Samples:  samples,
 		Duration: roundDuration,
 	}
 }
 
 // Validate checks c without starting a server.
 func (c PeersConfig) Validate() error {
-	const maxRounds = 1000
-	if c.Rounds < 0 || c.Rounds > maxRounds {
-		return fmt.Errorf("rounds %d is not between 1 and %d", c.Rounds, maxRounds)
+	const limit = 1000 * roundSamples
+	if c.Samples < 0 || c.Samples > limit {
+		return fmt.Errorf("samples %d is not between 1 and %d", c.Samples, limit)
 	}
 	if len(c.Peers) == 0 {
 		return errors.New("there is no peer to compare with")
@@ -106,7 +115,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	}
 	b := newBenchmark(result.Peers, c.Target)
 	targets := c.targets()
-	rounds := cmp.Or(c.Rounds, DefaultRounds)
+	rounds, _ := c.rounds()
 	names := peerNames(targets)
 	labels := func(i int, name string) []result.Label {
 		return slices.Concat(
@@ -148,7 +157,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			Target:   t,
 			Failures: []fault.Effect{fault.Crash},
 			Faults:   []fault.Plan{c.Faults},
-			Trials:   rounds * roundFailovers,
+			Samples:  rounds * roundFailovers,
 			Parallel: roundFailovers / 2,
 		}
 		err = b.failover(ctx, f, func(fault.Effect, fault.Plan) []result.Label { return labels(i, result.FailoverName) })
