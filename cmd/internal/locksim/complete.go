@@ -20,7 +20,7 @@ import (
 // Registration fails only for a flag that the command does not have.
 func registerCompletions(cmd *cobra.Command) {
 	var locks []string
-	for _, s := range registry.All() {
+	for _, s := range registry.ForUsers() {
 		locks = append(locks, s.Name)
 	}
 	for _, l := range libraries.All() {

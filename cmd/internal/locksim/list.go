@@ -35,10 +35,20 @@ func topics() []topic {
 		{"backends", "Servers (--backend)", listBackends},
 		{"models", "Models of published locks (--subject)", func() string { return listBuiltIn(registry.Models()) }},
 		{"variants", "Other uses of our lock (--subject)", func() string { return listBuiltIn(registry.Variants()) }},
-		{"mutants", "Our lock with deliberate bugs (--subject)", func() string { return listBuiltIn(reference.Mutants()) }},
 		{"faults", "Faults (--faults), and the worlds that can inject them", listFaults},
-		{"workload", "Workload (--workload NAME=VALUE,...)", listWorkload},
+		{"workload", "Workload (--workload NAME=VALUE,...)", func() string { return listWorkload(false) }},
 		{"races", "Known races (locksim replay RACE)", listRaces},
+	}
+}
+
+// maintainerTopics returns the topics that serve Lockproof's own tests. They are shown when they
+// are asked for by name, but no help mentions them.
+func maintainerTopics() []topic {
+	return []topic{
+		{"mutants", "Our lock with deliberate bugs (--subject)", func() string { return listBuiltIn(reference.Mutants()) }},
+		{"self-tests", "For Lockproof's own tests (--subject, --workload)", func() string {
+			return listBuiltIn(registry.SelfTests()) + "\n" + listWorkload(true)
+		}},
 	}
 }
 
@@ -58,17 +68,22 @@ func listCommand() *cobra.Command {
 	}
 }
 
-// list prints the topics that are asked for. names are those of all topics.
+// list prints the topics that are asked for. names are those of the topics for users.
 func list(w io.Writer, names, asked []string) error {
 	more := ""
 	if len(asked) == 0 {
 		asked, more = names[:2], "\nMore: locksim list "+strings.Join(names[2:], " | ")+"\n"
 	}
-	if i := slices.IndexFunc(asked, func(name string) bool { return !slices.Contains(names, name) }); i >= 0 {
-		return fmt.Errorf("unknown topic %q; available: %s", asked[i], strings.Join(names, ", "))
+	all := slices.Concat(topics(), maintainerTopics())
+	var shown []topic
+	for _, name := range asked {
+		i := slices.IndexFunc(all, func(t topic) bool { return t.name == name })
+		if i < 0 {
+			return fmt.Errorf("unknown topic %q; available: %s", name, strings.Join(names, ", "))
+		}
+		shown = append(shown, all[i])
 	}
-	for i, name := range asked {
-		t := topics()[slices.Index(names, name)]
+	for i, t := range shown {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
@@ -117,10 +132,13 @@ func listFaults() string {
 	return t.format(1)
 }
 
-func listWorkload() string {
+// listWorkload lists either the settings for users, or those that test the reference lock.
+func listWorkload(selfTest bool) string {
 	t := table{{"name", "value", "description"}}
 	for _, s := range scenario.WorkloadSettings() {
-		t.add(s.Name, s.Kind(), s.Usage)
+		if s.SelfTest == selfTest {
+			t.add(s.Name, s.Kind(), s.Usage)
+		}
 	}
 	return t.format(2)
 }

@@ -20,11 +20,12 @@ func setWorkload(w *scenario.Workload, lists []string) error {
 			if !ok {
 				return fmt.Errorf("--workload: %q is not NAME=VALUE", pair)
 			}
-			i := slices.Index(workloadNames(), name)
+			settings := scenario.WorkloadSettings()
+			i := slices.IndexFunc(settings, func(s scenario.WorkloadSetting) bool { return s.Name == name })
 			if i < 0 {
 				return fmt.Errorf("--workload: unknown setting %q; available: %s", name, strings.Join(workloadNames(), ", "))
 			}
-			if err := scenario.WorkloadSettings()[i].Set(w, value); err != nil {
+			if err := settings[i].Set(w, value); err != nil {
 				return fmt.Errorf("--workload %s: %w", name, err)
 			}
 		}
@@ -32,10 +33,13 @@ func setWorkload(w *scenario.Workload, lists []string) error {
 	return nil
 }
 
+// workloadNames returns the names of the settings that are offered to users.
 func workloadNames() []string {
 	var names []string
 	for _, s := range scenario.WorkloadSettings() {
-		names = append(names, s.Name)
+		if !s.SelfTest {
+			names = append(names, s.Name)
+		}
 	}
 	return names
 }

@@ -99,6 +99,8 @@ type WorkloadSetting struct {
 	Name string
 	// Usage describes the setting in the help text.
 	Usage string
+	// SelfTest marks a setting that serves to test the reference lock. Lists for users leave it out.
+	SelfTest bool
 	// duration returns a pointer to the field if the field is a duration. Otherwise it is nil.
 	duration func(*Workload) *Duration
 	// chance returns a pointer to the field if the field is a probability. Otherwise it is nil.
@@ -130,23 +132,23 @@ func WorkloadSettings() []WorkloadSetting {
 			chance: func(w *Workload) *uint64 { return &w.Renew }},
 		{Name: "another", Usage: "share of accesses at which a holder acquires a second lock",
 			chance: func(w *Workload) *uint64 { return &w.Another }},
-		{Name: "do", Usage: "share of turns that run a function under the lock",
+		{Name: "do", SelfTest: true, Usage: "share of turns that run a function under the lock",
 			chance: func(w *Workload) *uint64 { return &w.Do }},
-		{Name: "inspect", Usage: "share of turns that first look up the holder",
+		{Name: "inspect", SelfTest: true, Usage: "share of turns that first look up the holder",
 			chance: func(w *Workload) *uint64 { return &w.Inspect }},
 		{Name: "close", Usage: "share of turns that close the client and open another",
 			chance: func(w *Workload) *uint64 { return &w.Close }},
 		{Name: "parallel", Usage: "share of processes that use their client from several goroutines",
 			chance: func(w *Workload) *uint64 { return &w.Parallel }},
-		{Name: "spread", Usage: "share of runs whose clients have different lease settings",
+		{Name: "spread", SelfTest: true, Usage: "share of runs whose clients have different lease settings",
 			chance: func(w *Workload) *uint64 { return &w.Spread }},
-		{Name: "uneven", Usage: "share of simulated runs with far clients or a slow store",
+		{Name: "uneven", SelfTest: true, Usage: "share of simulated runs with far clients or a slow store",
 			chance: func(w *Workload) *uint64 { return &w.Uneven }},
-		{Name: "crowd", Usage: "share of simulated runs with 8 to 32 clients, or on a busy store",
+		{Name: "crowd", SelfTest: true, Usage: "share of simulated runs with 8 to 32 clients, or on a busy store",
 			chance: func(w *Workload) *uint64 { return &w.Crowd }},
 		{Name: "shared", Usage: "share of runs in which half of the acquires are shared",
 			chance: func(w *Workload) *uint64 { return &w.Shared }},
-		{Name: "data", Usage: "share of runs whose holders use the data stored with the lock",
+		{Name: "data", SelfTest: true, Usage: "share of runs whose holders use the data stored with the lock",
 			chance: func(w *Workload) *uint64 { return &w.Data }},
 		{Name: "downgrade", Usage: "share of writers that downgrade to readers, if the lock supports it",
 			chance: func(w *Workload) *uint64 { return &w.Downgrade }},

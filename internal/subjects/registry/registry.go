@@ -10,18 +10,26 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 )
 
-// All returns the built-in subjects: the reference lock and its variants, the models, a toy lock
-// that can downgrade, and the mutants.
+// All returns the built-in subjects, including those that only serve Lockproof's own tests.
 func All() []subjects.Subject {
-	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models(),
-		[]subjects.Subject{reference.RWLock()}, reference.Mutants())
+	return slices.Concat(ForUsers(), SelfTests(), reference.Mutants())
+}
+
+// ForUsers returns the built-in subjects that are offered to users: the reference lock, its
+// variants and the models.
+func ForUsers() []subjects.Subject {
+	return slices.Concat([]subjects.Subject{reference.Subject()}, Variants(), Models())
+}
+
+// SelfTests returns the subjects, other than the mutants, that only serve to test the reference
+// lock or Lockproof itself.
+func SelfTests() []subjects.Subject {
+	return []subjects.Subject{reference.Combined(), reference.WallClock(), reference.RWLock()}
 }
 
 // Variants returns the other uses of the reference lock.
 func Variants() []subjects.Subject {
-	return []subjects.Subject{
-		reference.Fair(), reference.Semaphore(), reference.FairSemaphore(), reference.Election(), reference.Combined(), reference.WallClock(),
-	}
+	return []subjects.Subject{reference.Fair(), reference.Semaphore(), reference.FairSemaphore(), reference.Election()}
 }
 
 // Models returns the models of published locks.
@@ -38,5 +46,5 @@ func Find(name string) (subjects.Subject, error) {
 			return s, nil
 		}
 	}
-	return subjects.Subject{}, fmt.Errorf("unknown subject %q; see locksim list, or locksim list models variants mutants", name)
+	return subjects.Subject{}, fmt.Errorf("unknown subject %q; see locksim list, or locksim list models variants", name)
 }
