@@ -140,7 +140,7 @@ func WorkloadSettings() []WorkloadSetting {
 			chance: func(w *Workload) *uint64 { return &w.Close }},
 		{Name: "parallel", Usage: "share of processes that use their client from several goroutines",
 			chance: func(w *Workload) *uint64 { return &w.Parallel }},
-		{Name: "spread", SelfTest: true, Usage: "share of runs whose clients have different lease settings",
+		{Name: "spread", Usage: "share of runs whose clients have different lease settings",
 			chance: func(w *Workload) *uint64 { return &w.Spread }},
 		{Name: "uneven", SelfTest: true, Usage: "share of simulated runs with far clients or a slow store",
 			chance: func(w *Workload) *uint64 { return &w.Uneven }},

@@ -10,9 +10,14 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 )
 
-// All returns the built-in subjects, including those that only serve Lockproof's own tests.
+// All returns the built-in subjects, including those that only serve Lockproof's own tests. The
+// order matters, because tests choose a subject by a seed.
 func All() []subjects.Subject {
-	return slices.Concat(ForUsers(), SelfTests(), reference.Mutants())
+	return slices.Concat(
+		[]subjects.Subject{reference.Subject()}, Variants(),
+		[]subjects.Subject{reference.Combined(), reference.WallClock()}, Models(),
+		[]subjects.Subject{reference.RWLock()}, reference.Mutants(),
+	)
 }
 
 // ForUsers returns the built-in subjects that are offered to users: the reference lock, its
