@@ -121,7 +121,7 @@ func violating() *executor.Result {
 	}
 	overlap := int64(18512e6 - 17050e6)
 	r := &executor.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, TraceHash: 0x1f00ba9,
-		Params:   history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
+		Params:   history.Params{Kind: history.KindRandom, TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, HealAt: 40 * time.Second, End: 60 * time.Second, Promises: promises(10_000), Clients: 3},
 		Counters: executor.Counters{StoreOps: 61, Events: 412, Indefinite: 2, Virtual: time.Minute, Wall: 1500 * time.Microsecond},
 	}
 	r.Verdict = verdict.Verdict{Verdict: verdict.Violation, Properties: []verdict.Property{
@@ -163,7 +163,7 @@ func passing() *executor.Result {
 	}
 	plan := fault.Plan{{Effect: fault.Latency, Target: 1, Trigger: fault.Trigger{Start: 2 * time.Second}, Duration: 6 * time.Second, Amount: int64(40 * time.Millisecond)}}
 	r := &executor.Result{Scenario: testScenario(plan), Seeded: true, History: s.h, Server: "nats-server 2.15.2",
-		Params:   history.Params{TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
+		Params:   history.Params{Kind: history.KindRandom, TTL: 10 * time.Second, HealAt: 20 * time.Second, End: 24 * time.Second, Promises: promises(0), Clients: 3},
 		Counters: executor.Counters{StoreOps: 90, Events: 900, Virtual: 24 * time.Second, Wall: 24 * time.Second},
 	}
 	r.Scenario.Backend = "nats"
