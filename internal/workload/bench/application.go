@@ -72,7 +72,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		return errors.New("the replicas fail without any fault, so there is no failover; see locksim probe")
 	}
 	b.Server = calm.Server
-	failures := c.Failures
+	failures := c.applicationFailures(calm)
 	m := calm.Scenario.Probe.Profile
 	step := leader.Leader  // what the replica is doing when it fails
 	add := (*tally).addGap // takes the sample from a trial
@@ -84,10 +84,6 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		step = tasks.Work
 		add = (*tally).addRedelivery
 		params = tasks.Params
-	}
-	if len(failures) == 0 {
-		// A partition makes sense only if the replicas were seen to send requests.
-		failures = []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 	}
 	for i, failure := range failures {
 		c.progress("%d of %d: %s", i+1, len(failures), failure)
@@ -125,6 +121,16 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		}
 	}
 	return nil
+}
+
+// applicationFailures returns the failures to measure for an application whose run without a fault
+// was calm: c.Failures, or else the default.
+func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effect {
+	if len(c.Failures) > 0 {
+		return c.Failures
+	}
+	// A partition makes sense only if the replicas were seen to send requests.
+	return []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 }
 
 // addVerdict checks the history of the trial r, and counts an overlap if a former leader went on
