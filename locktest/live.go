@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/random"
 )
 
-// Defaults of a live run. The Scenario option can override them.
+// Defaults of a live run. The options Settings, Duration and Clients override them.
 const (
 	liveTTL      = 2 * time.Second
 	liveDuration = 12 * time.Second

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -17,17 +15,21 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// shortRun makes a live run last about a second.
-func shortRun(s *scenario.Scenario) {
-	s.TTL, s.Duration, s.LivenessTTLs = scenario.Duration(200*time.Millisecond), scenario.Duration(600*time.Millisecond), 3
+// liveRun returns the options of a short run on the memory backend, followed by more.
+func liveRun(ttl, duration time.Duration, more ...locktest.Option) []locktest.Option {
+	return append([]locktest.Option{
+		locktest.On("memory"), locktest.Settings(subject.Settings{TTL: ttl}), locktest.Duration(duration), locktest.Liveness(3),
+	}, more...)
+}
+
+// shortRun is a liveRun of about a second.
+func shortRun(more ...locktest.Option) []locktest.Option {
+	return liveRun(200*time.Millisecond, 600*time.Millisecond, more...)
 }
 
 func TestLiveReferencePasses(t *testing.T) {
 	slow.Test(t)
-	locktest.Run(t, reference.Subject(), locktest.On(backend.Memory()), locktest.Scenario(func(s *scenario.Scenario) {
-		shortRun(s)
-		s.TTL, s.Duration = scenario.Duration(time.Second), scenario.Duration(4*time.Second) // a busy host cannot probe a shorter lease
-	}))
+	locktest.Run(t, reference.Subject().Spec, liveRun(time.Second, 4*time.Second)...) // a busy host cannot probe a shorter lease
 }
 
 // grantAll is a lock that grants every request.
@@ -45,26 +47,25 @@ func (*endlessLease) Lost() context.Context             { return context.Backgro
 func (*endlessLease) Release(context.Context) error     { return nil }
 
 func runLiveChild(t *testing.T, role string) {
-	tested := subjects.Subject{Spec: subject.Spec{Name: "grantAll", New: func(subject.Env) (subject.Locker, error) { return grantAll{}, nil }}}
-	on := locktest.On(backend.Memory())
+	spec := subject.Spec{Name: "grantAll", New: func(subject.Env) (subject.Locker, error) { return grantAll{}, nil }}
 	switch role {
 	case "live-broken":
-		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("none", "all"))
+		locktest.Run(t, spec, shortRun(locktest.Faults("none", "all"))...)
 	case "live-probe":
-		locktest.Run(t, tested, on, locktest.Scenario(shortRun))
+		locktest.Run(t, spec, shortRun()...)
 	case "live-refused":
-		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("pause"))
+		locktest.Run(t, spec, shortRun(locktest.Faults("pause"))...)
 	case "library-simulated":
-		tested.RealServer = true
-		locktest.Run(t, tested, locktest.Faults("none"))
+		spec.RealServer = true
+		locktest.Run(t, spec, locktest.Faults("none"))
 	case "live-program":
-		tested.RealServer, tested.Program = true, &subjects.Program{Command: []string{"./no-such-program"}}
-		locktest.Run(t, tested, locktest.On(backend.Server("nowhere", "localhost")), locktest.Scenario(func(s *scenario.Scenario) {
-			s.Plan = fault.Plan{{Effect: fault.Partition, Duration: time.Second}}
-		}))
+		spec.RealServer = true
+		program := subjects.Subject{Spec: spec, Program: &subjects.Program{Command: []string{"./no-such-program"}}}
+		locktest.RunSubject(t, program, locktest.OnServer("nowhere", "localhost"),
+			locktest.Plan(fault.Plan{{Effect: fault.Partition, Duration: time.Second}}))
 	case "live-idle":
-		tested.New = func(subject.Env) (subject.Locker, error) { return grantNone{}, nil }
-		locktest.Run(t, tested, on, locktest.Scenario(shortRun), locktest.Faults("none"))
+		spec.New = func(subject.Env) (subject.Locker, error) { return grantNone{}, nil }
+		locktest.Run(t, spec, shortRun(locktest.Faults("none"))...)
 	}
 }
 

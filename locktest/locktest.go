@@ -3,24 +3,27 @@
 // lost responses:
 //
 //	func TestMyLock(t *testing.T) {
-//		locktest.Run(t, subjects.Subject{
+//		locktest.Run(t, subject.Spec{
 //			Name: "mylock", New: newMyLock, Promises: myPromises,
-//			Contract: history.Contract{Lease: history.Renewed},
+//			Contract: subject.Contract{Lease: subject.Renewed},
 //		})
 //	}
 //
-// The lock must do all its I/O and timing through [subject.Env]. [Run] first probes the
-// lock: it tries each fault at each request of a few short scripts, and reports a finding as
-// the requests that led to it. It then has a subtest without faults, one with all faults and
-// one per fault group, each simulating many seeds. When a seed violates one of the lock's
-// promises, Run shrinks the run and reports the property, the counterexample, its store
-// operations and a command to reproduce it.
+// Package [subject] defines what the lock implements. The lock must do all its I/O and timing
+// through [subject.Env].
+//
+// [Run] first probes the lock: it tries each fault at each request of a few short scripts, and
+// reports a finding as the requests that led to it. It then has a subtest without faults, one with
+// all faults and one per fault group, each simulating many random runs. A seed determines each run.
+// When a run violates one of the lock's promises, Run shrinks the run and reports the property, the
+// counterexample, its store operations and a command to reproduce it.
 //
 // A pass means that these probes and seeds found no violation; it is not a proof. A vacuous test, in
 // which nothing relevant happened, fails, and so does one that the checkers cannot decide.
 //
 // To test an unmodified client library, which needs a real server, see [On]. Package
-// testbed provides the servers; locktest itself links no SDK.
+// testbed provides the servers; locktest itself links no SDK. To test a lock in another language,
+// see [RunProgram].
 //
 // The package adds these flags to the test binary:
 //
@@ -40,7 +43,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/backendtest"
-	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/backend/linked"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
@@ -63,71 +66,46 @@ var (
 	budgetFlag = flag.Duration("locktest.budget", 0, "time per subtest, instead of a number of seeds")
 )
 
-// Option configures [Run].
-type Option func(*config)
-
-type config struct {
-	seeds    int
-	budget   time.Duration
-	faults   []string // one subtest each
-	edits    []func(*scenario.Scenario)
-	backend  *backend.Kind // nil for the simulated store
-	baseline string
-}
-
-// Seeds sets the number of seeds per subtest. The default is 200, or 1 with [On]. With
-// -short, a tenth of the seeds run, but no fewer than 20.
-func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
-
-// Budget runs each subtest for d instead of for a number of seeds. The speed of the host
-// then affects how many seeds run, but not the outcome of any seed. The probes are
-// not limited: there is a fixed number of them, and all of them run.
-func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
-
-// Faults selects the subtests, one per argument. Each is a list in the syntax of
-// [sim.ParseEffects]: "all", "none", groups such as "clock", or kinds such as
-// "lose-reply". The argument "probe" selects the probes. The default is probe, none, all,
-// and each group.
-func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
-
-// Baseline accepts the findings of probes whose IDs the file lists, one per line, so that only
-// new ones fail the test. An ID accepts one bug with one symptom. It does not affect the subtests with random faults.
-func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
-
-// Scenario edits the scenario that all runs start from: the number of clients, the ttl,
-// the workload. Fields left zero get their defaults afterwards, except that an edited
-// Workload must be complete. If edit sets a Plan, every run has those faults instead of
-// random ones, and the probes do not run by default. Probes use only the lease settings.
-func Scenario(edit func(*scenario.Scenario)) Option {
-	return func(c *config) { c.edits = append(c.edits, edit) }
-}
-
-// On runs the lock on a real server instead of the simulated store, which is how to test an
-// unmodified client library. The backend is one of package testbed, or a server that the
-// test has started:
-//
-//	locktest.Run(t, subject, locktest.On(backend.Server("etcd", address)))
-//
-// The default subtests are then "probe", "none" and "all", meaning all faults that can be
-// injected into this lock on this backend. Naming a fault that cannot be injected fails the test.
-// Failing runs are not shrunk.
-//
-// Each seed takes about 40s, beginning with a [scenario.Prologue], and is not reproducible:
-// the command printed after a failure repeats the faults and the workload, but not the timing.
-func On(kind backend.Kind) Option { return func(c *config) { c.backend = &kind } }
-
-// Run tests a lock, with one subtest of t for each argument of [Faults].
-func Run(t *testing.T, subject subjects.Subject, options ...Option) {
+// Run tests the lock that spec describes, with one subtest of t for each argument of [Faults].
+func Run(t *testing.T, spec subject.Spec, options ...Option) {
 	t.Helper()
-	c := &config{}
+	run(t, subjects.Subject{Spec: spec}, options...)
+}
+
+// RunProgram is like [Run], for a lock that is a separate program. command is the executable and
+// its arguments. The program may be written in any language, and must speak the subject protocol
+// (docs/reference/subject-protocol.md). Each client is a process, so it can be paused and killed.
+//
+// The options must include [On] or [OnServer]. RunProgram first starts the program to ask for its
+// promises, and fails the test if the program does not answer.
+func RunProgram(t *testing.T, command []string, options ...Option) {
+	t.Helper()
+	if len(command) == 0 {
+		t.Fatal("locktest: RunProgram: the command is empty")
+	}
+	program, err := world.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, program, options...)
+}
+
+// run implements Run and RunProgram.
+func run(t *testing.T, subject subjects.Subject, options ...Option) {
+	t.Helper()
+	c := &config{backendName: scenario.BackendSim}
 	for _, option := range options {
 		option(c)
 	}
 	switch {
+	case c.err != nil:
+		t.Fatal(c.err)
 	case c.faults != nil && len(c.faults) == 0:
 		t.Fatal("locktest: the list passed to Faults is empty")
-	case c.backend != nil && c.backend.Name == "":
+	case c.backendName == "":
 		t.Fatal("locktest: On: the backend has no name")
+	case c.backend == nil && !scenario.Simulated(c.backendName):
+		c.backend = new(linked.Find(t, c.backendName))
 	}
 	for _, faults := range c.subtests(subject) {
 		t.Run(faults, func(t *testing.T) {
@@ -145,25 +123,12 @@ func Run(t *testing.T, subject subjects.Subject, options ...Option) {
 	}
 }
 
-// base returns the scenario that the test's edits start from.
+// base returns the scenario that the test's options start from.
 func (c *config) base(subject subjects.Subject) scenario.Scenario {
 	s := scenario.Scenario{Subject: subject.Name}
 	if c.backend != nil {
 		s.Backend, s.TTL, s.Duration = c.backend.Name, scenario.Duration(liveTTL), scenario.Duration(liveDuration)
 		s.Clients, s.Processes = liveClients, subject.Program != nil
-	}
-	return s
-}
-
-// Program returns a subject that runs command once per client, for use with [On] and a
-// real server. The command may be written in any language and must speak the subject
-// protocol (docs/reference/subject-protocol.md). Program starts it once to ask for its promises,
-// and fails the test if it does not answer.
-func Program(t testing.TB, command ...string) subjects.Subject {
-	t.Helper()
-	s, err := world.Command(t.Context(), scenario.CommandPrefix+strings.Join(command, " "), command...)
-	if err != nil {
-		t.Fatal(err)
 	}
 	return s
 }
@@ -223,16 +188,18 @@ func (c *config) seedRange(byDefault int) (first uint64, count int, budget time.
 	return 1, count, 0
 }
 
-// complete applies the test's edits and then the defaults to s. needsLongHolds reports
-// that the workload is the default and the lock cannot turn renewal off, so that a lease
+// complete applies the test's options and the defaults to s. needsLongHolds reports
+// that no option has set the longest hold and the lock cannot turn renewal off, so that a lease
 // expires only if a fault hits a long hold.
 func (c *config) complete(s scenario.Scenario, tested subjects.Subject) (_ scenario.Scenario, needsLongHolds bool) {
 	for _, edit := range c.edits {
 		edit(&s)
 	}
-	defaultWorkload := s.Workload == (scenario.Workload{})
 	s = s.WithDefaults()
-	return s, defaultWorkload && !tested.PromisesFor(subject.Settings{TTL: s.TTL.D()}).RenewalOff
+	for _, edit := range c.workloadEdits {
+		edit(&s.Workload)
+	}
+	return s, !c.holdGiven && !tested.PromisesFor(subject.Settings{TTL: s.TTL.D()}).RenewalOff
 }
 
 // newCampaign returns the campaign of a simulated subtest.

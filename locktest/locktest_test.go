@@ -11,8 +11,6 @@ import (
 
 	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/backends/memory"
-	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
@@ -28,8 +26,10 @@ const baselineVariable = "LOCKPROOF_LOCKTEST_BASELINE"
 
 func TestSimulatedReferencePasses(t *testing.T) {
 	slow.Simulation(t)
-	locktest.Run(t, reference.Subject(), locktest.Seeds(40))
+	locktest.Run(t, reference.Subject().Spec, locktest.Seeds(40))
 }
+
+func TestExample(t *testing.T) { testMyLock(t) }
 
 func TestStore(t *testing.T) {
 	locktest.Store(t, func(*testing.T) (lock.Store, backendtest.Options) {
@@ -45,33 +45,41 @@ func TestChild(t *testing.T) {
 	case "":
 		t.Skip("helper for other tests")
 	case "broken":
-		locktest.Run(t, models.NATSLock(), locktest.Faults("none", "network"))
+		locktest.Run(t, models.NATSLock().Spec, locktest.Faults("none", "network"))
 	case "probes":
 		options := []locktest.Option{locktest.Seeds(1)}
 		if path := os.Getenv(baselineVariable); path != "" {
 			options = append(options, locktest.Baseline(path))
 		}
-		locktest.Run(t, models.NATSLock(), options...)
+		locktest.Run(t, models.NATSLock().Spec, options...)
 		t.Fail() // to show the log
 	case "vacuous":
 		// A single client that never crashes and rarely abandons a lease has no takeovers.
-		locktest.Run(t, reference.Subject(), locktest.Seeds(60), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
-			s.Clients, s.Duration = 1, scenario.Duration(2*time.Second)
-			*s = s.WithDefaults()
-			s.Workload.Abandon, s.Workload.Die = 1, 0
-		}))
+		locktest.Run(t, reference.Subject().Spec, locktest.Seeds(60), locktest.Faults("none"),
+			locktest.Clients(1), locktest.Duration(2*time.Second), locktest.Workload("abandon", "0.1%"), locktest.Workload("die", "0%"))
 	case "unchecked":
-		locktest.Run(t, reference.Subject(), locktest.Seeds(1), locktest.Faults("none"), locktest.Scenario(func(s *scenario.Scenario) {
-			*s = s.WithDefaults()
-			s.Workload.Abandon = 0
-		}))
+		locktest.Run(t, reference.Subject().Spec, locktest.Seeds(1), locktest.Faults("none"), locktest.Workload("abandon", "0%"))
 		t.Fail() // to show the log
 	case "word":
-		locktest.Run(t, reference.Subject(), locktest.Faults("clocks"))
+		locktest.Run(t, reference.Subject().Spec, locktest.Faults("clocks"))
 	case "no subtests":
-		locktest.Run(t, models.NATSLock(), locktest.Faults([]string{}...))
+		locktest.Run(t, models.NATSLock().Spec, locktest.Faults([]string{}...))
 	case "zero backend":
-		locktest.Run(t, reference.Subject(), locktest.On(backend.Kind{}))
+		locktest.Run(t, reference.Subject().Spec, locktest.On(""))
+	case "no testbed":
+		locktest.Run(t, reference.Subject().Spec, locktest.On("nats"))
+	case "workload name":
+		locktest.Run(t, reference.Subject().Spec, locktest.Workload("tries", "0%"))
+	case "workload value":
+		locktest.Run(t, reference.Subject().Spec, locktest.Workload("try", "5"))
+	case "negative hold":
+		locktest.Run(t, reference.Subject().Spec, locktest.Faults("none"), locktest.Turns(-time.Second, 0))
+	case "too many locks":
+		locktest.Run(t, reference.Subject().Spec, locktest.Faults("none"), locktest.Locks(2000))
+	case "no command":
+		locktest.RunProgram(t, nil, locktest.On("none"))
+	case "no program":
+		locktest.RunProgram(t, []string{"./no-such-program"}, locktest.On("none"))
 	}
 }
 
@@ -176,8 +184,15 @@ func TestVacuousOrInvalidTestFails(t *testing.T) {
 
 func TestMisconfiguredTestFails(t *testing.T) {
 	for role, want := range map[string]string{
-		"no subtests":  "Faults is empty",
-		"zero backend": "the backend has no name",
+		"no subtests":    "Faults is empty",
+		"zero backend":   "the backend has no name",
+		"no testbed":     `import _ "github.com/lockproof/lockproof/testbed"`,
+		"workload name":  `unknown setting "tries"`,
+		"workload value": "is not a percentage",
+		"negative hold":  "hold_max -1s",
+		"too many locks": "locks 2000",
+		"no command":     "the command is empty",
+		"no program":     "exec:./no-such-program",
 	} {
 		t.Run(role, func(t *testing.T) {
 			if out := child(t, role); !strings.Contains(out, want) {

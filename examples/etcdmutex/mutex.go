@@ -18,19 +18,17 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Subject returns the Mutex as a subject for locktest.
-func Subject() subjects.Subject {
-	return subjects.Subject{
+// Spec describes the Mutex to locktest.
+func Spec() subject.Spec {
+	return subject.Spec{
 		Name: "etcd-mutex", RealServer: true, LossSignal: true, Promises: promises,
 		// The key of a Mutex is named after its session, which all threads of a client use.
-		Contract: history.Contract{Lease: history.Renewed, SharedByThreads: true},
+		Contract: subject.Contract{Lease: subject.Renewed, SharedByThreads: true},
 		Source:   "go.etcd.io/etcd/client/v3/concurrency, unmodified",
-		New:      func(env subjects.Env) (subjects.Locker, error) { return open(env) },
+		New:      func(env subject.Env) (subject.Locker, error) { return open(env) },
 	}
 }
 
@@ -42,16 +40,16 @@ func Subject() subjects.Subject {
 // documents: "a lease-based lock service cannot provide mutual exclusion to processes"
 // (contrib/lock/README.md). Its remedy is a fencing token: the revision at which the lock was
 // granted.
-func promises(subjects.Settings) history.Promises {
-	return history.Promises{
+func promises(subject.Settings) subject.Promises {
+	return subject.Promises{
 		Tokens: true, FencedOnly: true, EndIsFinal: true,
-		Release: history.ReleaseProvesGone, // Unlock deletes the key, whether or not it exists
+		Release: subject.ReleaseProvesGone, // Unlock deletes the key, whether or not it exists
 	}
 }
 
 // locker is one process with one client and one session at a time.
 type locker struct {
-	env    subjects.Env
+	env    subject.Env
 	client *clientv3.Client
 
 	mu      sync.Mutex
@@ -59,7 +57,7 @@ type locker struct {
 }
 
 // open connects through the client's own proxy.
-func open(env subjects.Env) (*locker, error) {
+func open(env subject.Env) (*locker, error) {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return env.Server.Dial(ctx, "tcp", address)
 	}
@@ -86,18 +84,18 @@ func (l *locker) currentSession(ctx context.Context) (*concurrency.Session, erro
 	}
 	lease, err := l.client.Grant(ctx, int64((l.env.Settings.TTL+time.Second-1)/time.Second))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", lock.ErrUnavailable, err) // definite: the lock has not been requested yet
+		return nil, fmt.Errorf("%w: %w", subject.ErrUnavailable, err) // definite: the lock has not been requested yet
 	}
 	session, err := concurrency.NewSession(l.client, concurrency.WithLease(lease.ID))
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", lock.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", subject.ErrUnavailable, err)
 	}
 	l.session = session
 	return session, nil
 }
 
 // Acquire uses a new Mutex for each grant, because a Mutex is not safe for concurrent use.
-func (l *locker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l *locker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	session, err := l.currentSession(ctx)
 	if err != nil {
 		return nil, err
@@ -106,7 +104,7 @@ func (l *locker) Acquire(ctx context.Context, name string, o subjects.Options) (
 	if !o.Try {
 		err = mutex.Lock(ctx)
 	} else if err = mutex.TryLock(ctx); errors.Is(err, concurrency.ErrLocked) {
-		return nil, &lock.HeldError{Name: name}
+		return nil, &subject.HeldError{Name: name}
 	}
 	if err != nil {
 		return nil, err

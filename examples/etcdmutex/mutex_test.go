@@ -8,12 +8,11 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
-	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/locktest"
 )
 
 func TestMutex(t *testing.T) {
-	locktest.Run(t, Subject(), locktest.On(backend.Server("etcd", startEtcd(t))), locktest.Baseline("known.txt"))
+	locktest.Run(t, Spec(), locktest.OnServer("etcd", startEtcd(t)), locktest.Baseline("known.txt"))
 }
 
 // startEtcd starts an etcd of one member, and returns its address.

@@ -14,11 +14,16 @@ replace (
 	github.com/lockproof/lockproof/backends/postgres v0.0.0 => ../../backends/postgres
 	github.com/lockproof/lockproof/backends/redis v0.0.0 => ../../backends/redis
 	github.com/lockproof/lockproof/internal/servers v0.0.0 => ../../internal/servers
+	github.com/lockproof/lockproof/testbed v0.0.0 => ../../testbed
 )
 
+// The lock under test.
+replace example.com/ownlock => ../ownlock
+
 require (
+	example.com/ownlock v0.0.0
 	github.com/lockproof/lockproof v0.0.0
-	github.com/lockproof/lockproof/internal/servers v0.0.0
+	github.com/lockproof/lockproof/testbed v0.0.0
 )
 
 require (
@@ -30,6 +35,7 @@ require (
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/klauspost/compress v1.20.3 // indirect
 	github.com/lockproof/lockproof/backends/nats v0.0.0 // indirect
+	github.com/lockproof/lockproof/internal/servers v0.0.0 // indirect
 	github.com/mattn/go-runewidth v0.0.16 // indirect
 	github.com/minio/highwayhash v1.0.4 // indirect
 	github.com/nats-io/jwt/v2 v2.8.2 // indirect

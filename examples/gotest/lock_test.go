@@ -10,14 +10,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/servers"
-	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"example.com/ownlock"
+
 	"github.com/lockproof/lockproof/locktest"
+	_ "github.com/lockproof/lockproof/testbed" // adds the servers to locktest.On
 )
 
-// TestInProcess runs a lock in this process against an embedded NATS server.
+// TestInProcess runs the lock of the example ownlock in this process, against an embedded NATS
+// server. Clock faults are left out, because that lock trusts the wall clock.
 func TestInProcess(t *testing.T) {
-	locktest.Run(t, reference.Subject(), locktest.On(servers.Backend(t, "nats")), locktest.Faults("all"))
+	locktest.Run(t, ownlock.Spec(), locktest.On("nats"), locktest.Faults("network"))
 }
 
 // TestProgram builds an adapter and probes it. Its clients are processes, so they can be paused
@@ -27,5 +29,5 @@ func TestProgram(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../natslock", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	locktest.Run(t, locktest.Program(t, program), locktest.On(servers.Backend(t, "nats")), locktest.Faults("probe"))
+	locktest.RunProgram(t, []string{program}, locktest.On("nats"), locktest.Faults("probe"))
 }

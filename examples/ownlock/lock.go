@@ -10,21 +10,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Subject returns the lock as a subject for locktest.
-func Subject() subjects.Subject {
-	return subjects.Subject{
-		Name: "ownlock", LossSignal: true, Contract: history.Contract{Lease: history.Renewed},
+// Spec describes the lock to locktest.
+func Spec() subject.Spec {
+	return subject.Spec{
+		Name: "ownlock", LossSignal: true, Contract: subject.Contract{Lease: subject.Renewed},
 		// A lease excludes others for its ttl minus the clock skew, which is zero without
 		// clock faults.
-		Promises: func(s subjects.Settings) history.Promises {
-			return history.Promises{ShortestLease: s.TTL - s.RequestTimeout, Release: history.ReleaseProvesGone, EndIsFinal: true}
+		Promises: func(s subject.Settings) subject.Promises {
+			return subject.Promises{ShortestLease: s.TTL - s.RequestTimeout, Release: subject.ReleaseProvesGone, EndIsFinal: true}
 		},
-		New: func(env subjects.Env) (subjects.Locker, error) { return locker{env}, nil },
+		New: func(env subject.Env) (subject.Locker, error) { return locker{env}, nil },
 	}
 }
 
@@ -34,10 +33,10 @@ type record struct {
 	Until time.Duration `json:"until"`
 }
 
-type locker struct{ env subjects.Env }
+type locker struct{ env subject.Env }
 
 // Acquire writes a new record if there is none or it has expired.
-func (l locker) Acquire(ctx context.Context, name string, o subjects.Options) (subjects.Lease, error) {
+func (l locker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
 	for {
 		old, free, err := l.read(ctx, name)
 		if err == nil && free {
@@ -62,7 +61,7 @@ func (l locker) Acquire(ctx context.Context, name string, o subjects.Options) (s
 }
 
 func (l locker) read(ctx context.Context, name string) (rev lock.Revision, free bool, err error) {
-	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	rec, err := l.env.Store.Get(ctx, name)
 	if errors.Is(err, lock.ErrNotFound) {
@@ -81,7 +80,7 @@ func (l locker) take(ctx context.Context, name string, old lock.Revision) (*leas
 	if err != nil {
 		return nil, err
 	}
-	h := &lease{l: l, name: name, mu: subjects.NewMutex(l.env.Runtime), rev: rev}
+	h := &lease{l: l, name: name, mu: subject.NewMutex(l.env.Runtime), rev: rev}
 	h.end.Store(int64(end))
 	h.lost, h.lose = context.WithCancelCause(context.Background())
 	return h, nil
@@ -90,7 +89,7 @@ func (l locker) take(ctx context.Context, name string, old lock.Revision) (*leas
 // write writes the record with a new expiry time. The holder considers its lease
 // valid for a request timeout less, because the write may have taken that long.
 func (l locker) write(ctx context.Context, name string, old lock.Revision) (rev lock.Revision, end time.Duration, err error) {
-	ctx, stop := subjects.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, l.env.Runtime, l.env.Settings.RequestTimeout)
 	defer stop()
 	end = l.env.Runtime.Now() + l.env.Settings.TTL - l.env.Settings.RequestTimeout
 	value, err := json.Marshal(record{l.env.Owner, l.env.Wall() + l.env.Settings.TTL})
@@ -110,7 +109,7 @@ type lease struct {
 
 	// mu is held while the record is written, so that a release waits for a renewal
 	// and removes the revision that it wrote.
-	mu      *subjects.Mutex
+	mu      *subject.Mutex
 	rev     lock.Revision
 	inDoubt bool // a renewal got no response, so rev may be stale
 }
@@ -122,7 +121,7 @@ func (h *lease) Lost() context.Context             { return h.lost }
 // renewLoop renews the lease until it is released or over.
 func (h *lease) renewLoop() {
 	env := h.l.env
-	ticker := subjects.NewTicker(env.Runtime, env.Settings.RenewEvery)
+	ticker := subject.NewTicker(env.Runtime, env.Settings.RenewEvery)
 	for ticker.Wait(h.lost) == nil {
 		env.Observe.RenewInvoked(h)
 		err := h.renew()
@@ -164,7 +163,7 @@ func (h *lease) classify(err error) error {
 // Release removes the record, if it is still the one that was written.
 func (h *lease) Release(ctx context.Context) error {
 	h.lose(lock.ErrReleased)
-	ctx, stop := subjects.WithTimeout(ctx, h.l.env.Runtime, h.l.env.Settings.RequestTimeout)
+	ctx, stop := subject.WithTimeout(ctx, h.l.env.Runtime, h.l.env.Settings.RequestTimeout)
 	defer stop()
 	if err := h.mu.Lock(ctx); err != nil {
 		return err

@@ -11,5 +11,5 @@ import (
 //
 // Clock faults are left out, because a lock that trusts the wall clock cannot survive them.
 func TestOwnLock(t *testing.T) {
-	locktest.Run(t, Subject(), locktest.Faults("none", "network"))
+	locktest.Run(t, Spec(), locktest.Faults("none", "network"))
 }

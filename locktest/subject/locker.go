@@ -32,8 +32,8 @@ type Options struct {
 	WaitLimit time.Duration
 }
 
-// A Lease is one grant of a lock. A test tells leases apart with ==, so a Lease is normally a
-// pointer.
+// A Lease is one grant of a lock. A test tells leases apart with ==, so a Lease must be comparable,
+// and different grants must not be equal. A pointer is the usual choice.
 type Lease interface {
 	// Token returns the fencing token, or 0 if the lock has no tokens.
 	Token() uint64

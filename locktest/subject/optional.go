@@ -73,4 +73,3 @@ type ValidityChecker interface {
 	// Remaining returns the time left on Env.Runtime's clock, or 0 if the lock does not say.
 	Remaining() time.Duration
 }
-

@@ -19,9 +19,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// testbedOnly lists the backends of package testbed that package connect lacks, with the
+// serversOnly lists the backends of package servers that package connect lacks, with the
 // reason.
-var testbedOnly = map[string]string{
+var serversOnly = map[string]string{
 	"memory":                "it ends with the process",
 	"docstore-mem":          "it ends with the process",
 	"redis-replica":         "it is the same store as redis",
@@ -37,14 +37,14 @@ func TestConnectBackendsMatchTestbed(t *testing.T) {
 		names = append(names, k.Name)
 	}
 	for _, k := range sdk.Stores() {
-		if slices.Contains(names, k.Name) == (testbedOnly[k.Name] != "") {
-			t.Errorf("%s: add it to package connect or to testbedOnly", k.Name)
+		if slices.Contains(names, k.Name) == (serversOnly[k.Name] != "") {
+			t.Errorf("%s: add it to package connect or to serversOnly", k.Name)
 		}
 	}
 	for _, s := range container.Kinds() {
 		k, err := connect.Find(s.Name)
 		if err == nil && k.Variable != s.Variable {
-			t.Errorf("%s: testbed reads %s, but connect reads %s", s.Name, s.Variable, k.Variable)
+			t.Errorf("%s: package servers reads %s, but connect reads %s", s.Name, s.Variable, k.Variable)
 		}
 	}
 }

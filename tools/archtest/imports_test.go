@@ -65,6 +65,7 @@ var layers = []layer{
 	{dir: "internal/report", only: []string{"internal", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/explore"}, external: true},
 	{dir: "locktest"},
 	{dir: "internal/servers", external: true},
+	{dir: "testbed", only: []string{"internal/executor/backend", "internal/servers"}},
 	{dir: "internal/workload/bench", external: true},
 	{dir: "cmd", external: true},
 	{dir: "tools", external: true},

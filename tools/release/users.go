@@ -40,6 +40,7 @@ var users = []user{
 	{imports: "lock"},
 	{imports: "backends/memory"},
 	{imports: "locktest", test: lockTest},
+	{imports: "testbed", allowedSDKs: []string{"nats", "nats keys", "a server", "mongodb"}},
 	{imports: "backends/nats", allowedSDKs: []string{"nats", "nats keys"}},
 	{imports: "backends/dynamodb", allowedSDKs: []string{"aws"}},
 	{imports: "backends/etcd", allowedSDKs: []string{"etcd", "grpc"}},
@@ -50,17 +51,59 @@ var users = []user{
 	{imports: "backends/docstore", allowedSDKs: []string{"gocloud", "grpc", "aws"}},
 }
 
-// lockTest runs the harness from outside: the probes, and simulated seeds.
+// lockTest tests a lock from outside, with the probes and with simulated seeds.
 const lockTest = `package own
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"` + rootModule + `/lock"
 	"` + rootModule + `/locktest"
-	"` + rootModule + `/internal/subjects/reference"
+	"` + rootModule + `/locktest/subject"
 )
 
-func TestLock(t *testing.T) { locktest.Run(t, reference.Subject(), locktest.Seeds(20)) }
+func TestLock(t *testing.T) { locktest.Run(t, myLock, locktest.Seeds(20)) }
+
+// myLock describes the lock under test, which is here package lock with its defaults.
+var myLock = subject.Spec{
+	Name:       "mylock",
+	Contract:   subject.Contract{Lease: subject.Renewed},
+	Promises:   func(subject.Settings) subject.Promises { return subject.Promises{Tokens: true} },
+	LossSignal: true,
+	New: func(env subject.Env) (subject.Locker, error) {
+		client, err := lock.New(env.Store, lock.Config{
+			Owner: env.Owner, TTL: env.Settings.TTL, Runtime: env.Runtime,
+			Hooks: lock.Hooks{
+				RenewStart: func(l *lock.Lease) { env.Observe.RenewInvoked(myLease{l}) },
+				RenewEnd:   func(l *lock.Lease, err error) { env.Observe.RenewReturned(myLease{l}, err, false) },
+			},
+		})
+		return myLocker{client}, err
+	},
+}
+
+type myLocker struct{ client *lock.Client }
+
+func (m myLocker) Acquire(ctx context.Context, name string, o subject.Options) (subject.Lease, error) {
+	acquire := m.client.Acquire
+	if o.Try {
+		acquire = m.client.TryAcquire
+	}
+	l, err := acquire(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return myLease{l}, nil
+}
+
+type myLease struct{ l *lock.Lease }
+
+func (m myLease) Token() uint64                     { return m.l.Token() }
+func (m myLease) ValidUntil() (time.Duration, bool) { return m.l.ValidUntil(), true }
+func (m myLease) Lost() context.Context             { return m.l.Context() }
+func (m myLease) Release(ctx context.Context) error { return m.l.Release(ctx) }
 `
 
 // useAll builds and tests each user in a new module, then installs the commands.

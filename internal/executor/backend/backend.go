@@ -12,8 +12,8 @@
 // each client passes through a proxy, which injects the network faults.
 //
 // This package has the backends that need no SDK (the Go client library of a server): [Memory],
-// [File], [None] and [Server]. The others are in the module internal/servers. There is no registry
-// of backends. Instead, a caller passes the kinds that it has linked to [Find].
+// [File], [None] and [Server]. The others are in the module internal/servers. A caller passes the
+// kinds that it has linked to [Find]. Only locktest uses a registry, which is package linked.
 package backend
 
 import (

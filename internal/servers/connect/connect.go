@@ -6,11 +6,10 @@
 //	store, closeStore, err := kind.Open(ctx, connect.Options{Server: url})
 //
 // It creates a missing bucket, table or collection. It never starts a server or deletes
-// anything; package testbed does that for tests. [Redis], [Etcd] and the like return
+// anything; package servers does that for tests. [Redis], [Etcd] and the like return
 // just the client, configured as for a store.
 //
-// The package links the SDK of every backend. A program that needs one store should
-// import that backend instead.
+// The package links the SDK of every backend.
 package connect
 
 import (
@@ -30,7 +29,7 @@ import (
 
 // A Backend is a store that can be opened by name.
 type Backend struct {
-	// Name is the value of --backend. Package testbed uses the same names.
+	// Name is the value of --backend. Package servers uses the same names.
 	Name string
 	// Server is the help text for Options.Server.
 	Server string

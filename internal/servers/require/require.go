@@ -23,7 +23,7 @@ import (
 const variable = "LOCKPROOF_REQUIRE"
 
 // names are the valid entries of the variable: all servers and backends, including those that a
-// build tag leaves out. Package testbed, which imports this one, tests that none is missing.
+// build tag leaves out. Package sdk, which imports this one, tests that none is missing.
 var names = []string{
 	"consul", "docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd",
 	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb",

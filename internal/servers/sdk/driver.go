@@ -54,7 +54,7 @@ func tlsTimeout(o backend.Options) time.Duration  { return 2 * dialTimeout(o) }
 // slowTimeout is for a store that takes many requests to open, or may run into an election.
 func slowTimeout(o backend.Options) time.Duration { return max(4*dialTimeout(o), 4*time.Second) }
 
-// complete returns a backend of package testbed with a store.
+// complete returns a backend of package servers with a store.
 func (d driver) complete(k backend.Kind) backend.Kind {
 	k.NeedsSDK, k.NoStore = false, false
 	start, find := k.Open, container.OfParent

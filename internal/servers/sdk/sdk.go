@@ -1,8 +1,7 @@
-// Package sdk has the backends of package testbed with a lock.Store on each, for locks that are
+// Package sdk has the backends of package servers with a lock.Store on each, for locks that are
 // written against that interface. It also uses external servers and Docker. It links the SDK of every
 // store, which takes minutes to compile.
-//
-//	locktest.Run(t, subject, locktest.On(sdk.Backend(t, "dynamodb")))
+// The public package testbed/sdk offers it to users of locktest.
 package sdk
 
 import (
@@ -15,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/setup"
 )
 
-// All is like testbed.All.
+// All is like servers.All.
 func All() []backend.Kind {
 	kinds := servers.All()
 	for i, k := range kinds {
@@ -31,7 +30,7 @@ func Stores() []backend.Kind {
 	return slices.DeleteFunc(All(), func(k backend.Kind) bool { return k.NoStore })
 }
 
-// Backend is like testbed.Backend.
+// Backend is like servers.Backend.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
 	return setup.Backend(t, name, All(), container.Kinds())

@@ -214,7 +214,7 @@ func TestCredentialsWorkForSDKs(t *testing.T) {
 	for name, look := range map[string]func(t *testing.T, address, namespace string, a subject.Credentials) error{
 		"nats": accessNATS, "dynamodb": accessDynamoDB, "kubernetes": accessKubernetes,
 	} {
-		for from, find := range map[string]func(testing.TB, string) backend.Kind{"sdk": sdk.Backend, "testbed": servers.Backend} {
+		for from, find := range map[string]func(testing.TB, string) backend.Kind{"sdk": sdk.Backend, "servers": servers.Backend} {
 			t.Run(from+"/"+name, func(t *testing.T) {
 				k := find(t, name)
 				if k.NeedsSDK && !k.Restarts() {

@@ -1,4 +1,4 @@
-// Package setup has what the backends of packages testbed and sdk share.
+// Package setup has what the backends of packages servers and sdk share.
 package setup
 
 import (

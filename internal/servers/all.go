@@ -1,13 +1,9 @@
-// Package servers provides ready-made backends for testing locks: real servers that it
-// finds or starts ([All]).
+// Package servers has the backends on real servers, which it finds or starts. Begin with [All].
+// The commands use it directly, and the public package testbed offers it to users of locktest.
 //
-// With package locktest, a test runs a lock on a real server:
-//
-//	locktest.Run(t, subject, locktest.On(testbed.Backend(t, "nats")))
-//
-// The package links no SDK but that of NATS. So on other servers it runs only locks that make their
-// own connections, and only if the server is a child process. Package testbed/sdk has the same
-// backends with a lock.Store, and also uses external servers and Docker.
+// The package links no SDK but that of NATS. On the other servers it therefore runs only locks that
+// make their own connections, and only if the server is a child process. Its subpackage sdk has the
+// same backends with a lock.Store, and also uses external servers and Docker.
 package servers
 
 import (
@@ -47,7 +43,7 @@ func All() []backend.Kind {
 	}
 }
 
-// Backend returns the backend with the given name, for locktest.On.
+// Backend returns the backend with the given name, for a test.
 // `locksim list` prints the names. Each run starts and stops its own server.
 //
 // If the server is not installed, Backend skips the test and says how to get it, or

@@ -1,0 +1,39 @@
+// Package linked finds a backend by name among those that are linked into a test binary.
+//
+// Package locktest must not import the servers, because every user would then depend on their SDKs.
+// Instead, the packages testbed and testbed/sdk register the servers here when they are imported,
+// as the drivers of database/sql do.
+package linked
+
+import (
+	"testing"
+
+	"github.com/lockproof/lockproof/internal/executor/backend"
+)
+
+// A Finder returns the backend with the given name. It fails the test if there is no such backend,
+// and may skip the test if the backend's server is not installed.
+type Finder func(t testing.TB, name string) backend.Kind
+
+// finder is written only by init functions, so it needs no lock.
+var finder Finder = findBuiltIn
+
+// Register makes [Find] use f, which must also know all backends of the Finder that it replaces.
+// Register may be called only from an init function.
+func Register(f Finder) { finder = f }
+
+// Find returns the backend with the given name. It ends the test as a [Finder] does.
+func Find(t testing.TB, name string) backend.Kind {
+	t.Helper()
+	return finder(t, name)
+}
+
+// findBuiltIn is the Finder of the backends that need no server.
+func findBuiltIn(t testing.TB, name string) backend.Kind {
+	t.Helper()
+	k, err := backend.Find([]backend.Kind{backend.File(), backend.Memory(), backend.None()}, name)
+	if err != nil {
+		t.Fatalf(`locktest: On: %v; for servers, add import _ "github.com/lockproof/lockproof/testbed"`, err)
+	}
+	return k
+}

@@ -1,0 +1,180 @@
+package locktest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/locktest/subject"
+)
+
+// An Option configures [Run] or [RunProgram]. If an option is given twice, the later one counts.
+// A value that is out of range fails the test.
+type Option func(*config)
+
+// config is the result of a test's options.
+type config struct {
+	seeds    int
+	budget   time.Duration
+	faults   []string // one subtest each
+	baseline string
+
+	// backendName is the argument of On, which run looks up and stores in backend.
+	backendName string
+	// backend is nil for the simulated store.
+	backend *backend.Kind
+
+	// edits change the scenario before it gets its defaults, because most defaults follow from the
+	// ttl. workloadEdits then change single fields of the default workload.
+	edits         []func(*scenario.Scenario)
+	workloadEdits []func(*scenario.Workload)
+	// holdGiven is set if an option has chosen the longest hold.
+	holdGiven bool
+
+	// err is the error of the first invalid option.
+	err error
+}
+
+// edit returns an option that applies f to the scenario from which all runs start.
+func edit(f func(*scenario.Scenario)) Option {
+	return func(c *config) { c.edits = append(c.edits, f) }
+}
+
+// Seeds sets the number of seeds per subtest. The default is 200, or 1 with [On]. With
+// -short, a tenth of the seeds run, but no fewer than 20.
+func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
+
+// Budget runs each subtest for d instead of for a number of seeds. The speed of the host
+// then affects how many seeds run, but not the outcome of any seed. The probes are
+// not limited: there is a fixed number of them, and all of them run.
+func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
+
+// Faults selects the subtests, one per argument. Each is a list in the syntax of
+// the flag --faults of locksim: "all", "none", groups such as "clock", or kinds such as
+// "lose-reply", separated by commas. The argument "probe" selects the probes. The default is
+// probe, none, all, and each group.
+func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
+
+// Baseline accepts the findings of probes whose IDs the file lists, one per line, so that only
+// new ones fail the test. An ID accepts one bug with one symptom. The baseline does not affect the
+// subtests with random faults.
+func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
+
+// On runs the lock in real time on a backend, instead of in the simulator. That is the only way to
+// test an unmodified client library or a program.
+//
+// name is a value of the flag --backend of locksim, such as "nats" or "postgres"; "locksim list"
+// prints them. The backends "memory", "file" and "none" are built in, and "sim" is the simulator.
+// The others are servers, which a test gets by importing one of two packages:
+//
+//	import _ "github.com/lockproof/lockproof/testbed"     // for a lock with its own client library
+//	import _ "github.com/lockproof/lockproof/testbed/sdk" // also for a lock that uses Env.Store
+//
+// Each run starts and stops its own server. If the server is not installed, the test is skipped
+// with a message that says how to get it. The test fails instead if the environment variable
+// LOCKPROOF_REQUIRE lists the backend or its server.
+//
+// The default subtests are "probe", "none" and "all", which means all faults that can be injected
+// into this lock on this backend. Naming a fault that cannot be injected fails the test.
+//
+// Each seed takes about 40s. A failing run is not shrunk and is not reproducible: the command that
+// is printed after a failure repeats the faults and the workload, but not the timing.
+func On(name string) Option {
+	return func(c *config) {
+		c.backendName = name
+		c.backend = nil
+	}
+}
+
+// OnServer is like [On], for a server that is already running, for example because the test has
+// started it. name is used only in reports. address is the server's host:port, and more has the
+// addresses of further servers, for a lock that uses several.
+//
+// The lock must make its own connections (see [subject.Server]). The server is never stopped, and
+// the keys that the lock writes are not removed.
+func OnServer(name, address string, more ...string) Option {
+	return func(c *config) {
+		c.backendName = name
+		c.backend = new(backend.Server(name, address, more...))
+	}
+}
+
+// Settings sets the lease settings with which the clients configure the lock. A field that is zero
+// gets its default. The default TTL is that of package lock in the simulator, and 2s with [On]; the
+// default intervals are fractions of the TTL. Some simulated runs give some clients shorter settings.
+//
+// The TTL must be whole milliseconds between 30ms and 24h. RenewEvery must be at most a third of
+// the TTL, and PollEvery and RequestTimeout at most the TTL.
+func Settings(settings subject.Settings) Option {
+	return edit(func(s *scenario.Scenario) {
+		s.TTL = cmp.Or(scenario.Duration(settings.TTL), s.TTL)
+		s.RenewEvery = scenario.Duration(settings.RenewEvery)
+		s.PollEvery = scenario.Duration(settings.PollEvery)
+		s.RequestTimeout = scenario.Duration(settings.RequestTimeout)
+		s.MaxClockDriftPPM = settings.MaxClockDriftPPM
+	})
+}
+
+// The remaining options shape the random runs. They do not affect the probes.
+
+// Clients sets the number of clients of a random run, from 1 to 256. The default is 5, or 3 with
+// [On].
+func Clients(n int) Option { return edit(func(s *scenario.Scenario) { s.Clients = n }) }
+
+// Locks sets the number of distinct locks that the clients of a random run use, from 1 to 1024. The
+// default is 1.
+func Locks(n int) Option { return edit(func(s *scenario.Scenario) { s.Locks = n }) }
+
+// Duration sets for how long a random run injects faults. The default is two minutes of simulated
+// time, or 12s with [On].
+func Duration(d time.Duration) Option {
+	return edit(func(s *scenario.Scenario) { s.Duration = scenario.Duration(d) })
+}
+
+// Liveness sets for how long a random run goes on after its faults have ended, as a multiple of the
+// TTL, from 3 to 1000. The lock must make progress in that time. The default is 6.
+func Liveness(ttls int) Option { return edit(func(s *scenario.Scenario) { s.LivenessTTLs = ttls }) }
+
+// Turns sets the longest time for which a client of a random run holds the lock, and the longest
+// time for which it waits ("thinks") before its next acquire. The actual times are drawn for each
+// turn. An argument that is zero keeps its default, which follows from the TTL.
+func Turns(hold, think time.Duration) Option {
+	return func(c *config) {
+		c.holdGiven = c.holdGiven || hold != 0
+		c.workloadEdits = append(c.workloadEdits, func(w *scenario.Workload) {
+			w.HoldMax = cmp.Or(scenario.Duration(hold), w.HoldMax)
+			w.ThinkMax = cmp.Or(scenario.Duration(think), w.ThinkMax)
+		})
+	}
+}
+
+// Workload changes one setting of what the clients of a random run do. It takes the names and
+// values of the flag --workload of locksim, which "locksim list workload" describes. For example,
+// Workload("parallel", "0%") keeps a client from using its Locker from several goroutines.
+func Workload(name, value string) Option {
+	return func(c *config) {
+		settings := scenario.WorkloadSettings()
+		i := slices.IndexFunc(settings, func(s scenario.WorkloadSetting) bool { return s.Name == name })
+		if i < 0 {
+			c.err = cmp.Or(c.err, fmt.Errorf("locktest: Workload: unknown setting %q; see locksim list workload", name))
+			return
+		}
+		if err := settings[i].Set(new(scenario.Workload), value); err != nil {
+			c.err = cmp.Or(c.err, fmt.Errorf("locktest: Workload %s: %w", name, err))
+			return
+		}
+		c.holdGiven = c.holdGiven || name == "hold"
+		c.workloadEdits = append(c.workloadEdits, func(w *scenario.Workload) {
+			_ = settings[i].Set(w, value) // the value was accepted above
+		})
+	}
+}
+
+// Plan gives every random run these faults, instead of faults that are drawn from its seed. The
+// target of a fault is the index of a client, and every fault must end within [Duration]. With a
+// plan, the probes run only if [Faults] selects them.
+func Plan(plan fault.Plan) Option { return edit(func(s *scenario.Scenario) { s.Plan = plan }) }
