@@ -2,17 +2,17 @@ package adapters_test
 
 import (
 	"fmt"
+	"io/fs"
+	"log"
 
 	"github.com/lockproof/lockproof/adapters"
 )
 
-func ExampleFind() {
-	kit, err := adapters.Find("python")
+func Example() {
+	names, err := fs.Glob(adapters.Files, "python/*")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	// kit.Write would copy both files to a directory.
-	fmt.Printf("edit %s, which imports %s, and start it with %q\n", kit.Adapter, kit.Library, kit.Run)
-	// Output: edit adapter.py, which imports lockproof.py, and start it with "python3 adapter.py"
+	fmt.Println(names)
+	// Output: [python/adapter.py python/lockproof.py]
 }

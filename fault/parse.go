@@ -21,18 +21,19 @@ func (f Fault) MarshalText() ([]byte, error) {
 	return []byte(f.String()), f.Validate()
 }
 
-// UnmarshalText is the inverse of MarshalText.
+// UnmarshalText parses and validates one fault in the format of [Fault.String]. Durations are those of
+// [time.ParseDuration], and a clock rate is in percent or parts per million, as in "+5%" or "-200ppm".
+// Empty text gives the zero Fault.
 func (f *Fault) UnmarshalText(text []byte) (err error) {
 	*f = Fault{}
 	if len(text) > 0 {
-		*f, err = ParseFault(string(text))
+		*f, err = parseFault(string(text))
 	}
 	return err
 }
 
-// ParseFault parses and validates one fault in the format of [Fault.String]. Durations are those of
-// [time.ParseDuration], and a clock rate is in percent or parts per million, as in "+5%" or "-200ppm".
-func ParseFault(line string) (Fault, error) {
+// parseFault parses and validates a line that must have one fault.
+func parseFault(line string) (Fault, error) {
 	var f Fault
 	if err := f.parse(strings.Fields(line)); err != nil {
 		return Fault{}, fmt.Errorf("fault %q: %w", line, err)

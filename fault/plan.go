@@ -33,7 +33,7 @@ func Parse(text string) (Plan, error) {
 		if line == "" {
 			continue
 		}
-		f, err := ParseFault(line)
+		f, err := parseFault(line)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}

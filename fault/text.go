@@ -11,7 +11,7 @@ import (
 // grammar is the text form of a fault.
 const grammar = "[START] [+DURATION] EFFECT TARGET [AMOUNT] [CLASS] [op=OP] [MOMENT] [nth=N|every|CHANCE] [idle=TIME]"
 
-// String returns the fault as one line that [ParseFault] reads back: its start and duration, if it has any, and
+// String returns the fault as one line that [Fault.UnmarshalText] reads back: its start and duration, if it has any, and
 // its effect, target, amount and trigger.
 //
 //	12.5s +3s clock-rate c2 +50000ppm

@@ -14,12 +14,12 @@ import (
 // maxLine is the maximum length of a line of a history file.
 const maxLine = 1 << 20
 
-// Schema identifies the file format and its version.
-const Schema = "lockproof.history/v2"
+// schema identifies the file format and its version.
+const schema = "lockproof.history/v2"
 
 // A header is the first line of a file.
 type header struct {
-	// Schema is the value of the constant Schema when the file was written.
+	// Schema is the value of the constant schema when the file was written.
 	Schema string `json:"schema"`
 	// Events is the number of lines that follow, which reveals a truncated file. It is nil if the
 	// header does not say.
@@ -33,7 +33,7 @@ func Write(w io.Writer, p Params, h Events) error {
 	buffered := bufio.NewWriter(w)
 	lines := json.NewEncoder(buffered)
 	lines.SetEscapeHTML(false)
-	if err := lines.Encode(textual(&header{Schema, new(len(h)), p})); err != nil {
+	if err := lines.Encode(textual(&header{schema, new(len(h)), p})); err != nil {
 		return fmt.Errorf("history header: %w", err)
 	}
 	for i := range h {
@@ -134,8 +134,8 @@ func readHeader(lines *bufio.Reader) (head header, hasPromises bool, err error) 
 	if err := json.Unmarshal(line, &version); err != nil {
 		return head, false, fmt.Errorf("not a header: %w", err)
 	}
-	if version.Schema != Schema {
-		return head, false, fmt.Errorf("schema %q is not supported; this version reads %q", version.Schema, Schema)
+	if version.Schema != schema {
+		return head, false, fmt.Errorf("schema %q is not supported; this version reads %q", version.Schema, schema)
 	}
 	keys, err := unmarshalStrict(line, textual(&head))
 	return head, keys["promises"], cmp.Or(err, head.Validate())

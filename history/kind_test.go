@@ -34,7 +34,7 @@ func TestKindOfHeader(t *testing.T) {
 		{fields: `,"kind":"leader"` + work + delivery, err: `kind "leader" contradicts`},
 		{fields: `,"kind":"tasks"` + work, err: `kind "tasks" contradicts`},
 	} {
-		p, _, err := history.Read(strings.NewReader(`{"schema":"` + history.Schema + `"` + c.fields + "}\n"))
+		p, _, err := history.Read(strings.NewReader(`{"schema":"lockproof.history/v2"` + c.fields + "}\n"))
 		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: got the error %v, want %q", c.fields, err, c.err)
 		}

@@ -96,7 +96,8 @@ func newScript(t *testing.T, d *datadriven.TestData) *script {
 			commands = append(commands, words)
 			continue
 		}
-		f, err := fault.ParseFault(strings.Join(words[1:], " "))
+		var f fault.Fault
+		err := f.UnmarshalText([]byte(strings.Join(words[1:], " ")))
 		if err != nil {
 			d.Fatalf(t, "%v", err)
 		}

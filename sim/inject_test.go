@@ -235,7 +235,8 @@ func TestInjectAtEveryRequest(t *testing.T) {
 		"reset-reply c0 op=Put every": "ok, in doubt, in doubt, ok",
 		"disconnect c0":               "ok, in doubt, in doubt, ok",
 	} {
-		f, err := fault.ParseFault(line)
+		var f fault.Fault
+		err := f.UnmarshalText([]byte(line))
 		if err != nil {
 			t.Fatal(err)
 		}

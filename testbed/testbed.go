@@ -10,7 +10,7 @@
 // "locksim list" prints the names. Each run starts and stops its own server, which must be installed
 // as docs/guides/servers.md describes; NATS is embedded and needs no installation.
 //
-// The package links no SDK but that of NATS. On the other servers it therefore runs only locks that
+// The package links no client but that of NATS. On the other servers it therefore runs only locks that
 // make their own connections, and only if it can start the server as a child process. Package
 // [github.com/lockproof/lockproof/testbed/sdk] lifts both limits.
 package testbed

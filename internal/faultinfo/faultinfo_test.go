@@ -30,7 +30,8 @@ func TestEffectTable(t *testing.T) {
 			t.Errorf("%s has no form or no impact", k)
 		}
 		for _, f := range Forms(k) {
-			if back, err := fault.ParseFault(f.String()); err != nil || back != f {
+			var back fault.Fault
+			if err := back.UnmarshalText([]byte(f.String())); err != nil || back != f {
 				t.Errorf("%s is read back as %s: %v", f, back, err)
 			}
 			if Noun(f) == "" || Begins(f) == "" || strings.Contains(Begins(f)+Ends(f), "{") {
@@ -53,7 +54,8 @@ func TestWords(t *testing.T) {
 		"error-reply store reads 2.5%": "rejects 2.5% of its reads; serves requests again",
 		"clock-offset c0 -3s":          "has its wall clock set 3s back; has its wall clock set right",
 	} {
-		f, err := fault.ParseFault(line)
+		var f fault.Fault
+		err := f.UnmarshalText([]byte(line))
 		if got := Begins(f) + "; " + Ends(f); err != nil || got != want {
 			t.Errorf("%s: %q, %v", line, got, err)
 		}

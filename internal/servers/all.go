@@ -1,7 +1,7 @@
 // Package servers has the backends on real servers, which it finds or starts. Begin with [All].
 // The commands use it directly, and the public package testbed offers it to users of locktest.
 //
-// The package links no SDK but that of NATS. On the other servers it therefore runs only locks that
+// The package links no client but that of NATS. On the other servers it therefore runs only locks that
 // make their own connections, and only if the server is a child process. Its subpackage sdk has the
 // same backends with a lock.Store, and also uses external servers and Docker.
 package servers

@@ -25,6 +25,7 @@ var layers = []layer{
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
 	{dir: "internal/servers/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
+	{dir: "internal/adapterkit", only: []string{"adapters"}},
 	{dir: "adapters/libraries", only: []string{}, external: true},
 	{dir: "internal/drift", only: []string{}},
 	{dir: "internal/faulttable", only: []string{}},

@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/internal/adapterkit"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
 func initCommand() *cobra.Command {
 	var languages []string
-	for _, k := range adapters.Kits() {
+	for _, k := range adapterkit.Kits() {
 		languages = append(languages, k.Language)
 	}
 	choice := strings.Join(languages, "|")
@@ -70,7 +70,7 @@ offset.`,
 }
 
 func writeAdapter(out io.Writer, language, dir string) error {
-	k, err := adapters.Find(language)
+	k, err := adapterkit.Find(language)
 	if err != nil {
 		return err
 	}

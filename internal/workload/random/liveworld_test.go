@@ -103,7 +103,10 @@ func TestLiveRejectsUnsupportedFaults(t *testing.T) {
 		"0s +1ms hold c0": "a proxy", "0s +1ms store-down store": "a proxy", "0s +1ms pause c0": "a process of its own",
 		"lost-write store 1ms": "only a probe", "0s +1ms clock-stop c0": "only the simulator", "lose-reply c0 lock nth=1": "cannot be told",
 	} {
-		f, _ := fault.ParseFault(line)
+		var f fault.Fault
+		if err := f.UnmarshalText([]byte(line)); err != nil {
+			t.Fatal(err)
+		}
 		kind := f.Effect
 		refused := s
 		refused.Plan = fault.Plan{f}

@@ -98,7 +98,8 @@ func TestTamperingIsRecorded(t *testing.T) {
 		{"7s restore-record store 6s", []time.Duration{7 * time.Second}},
 		{"7s +1s foreign-record store", []time.Duration{7 * time.Second, 8 * time.Second}},
 	} {
-		f, err := fault.ParseFault(c.fault)
+		var f fault.Fault
+		err := f.UnmarshalText([]byte(c.fault))
 		if err != nil {
 			t.Fatal(err)
 		}
