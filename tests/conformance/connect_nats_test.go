@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/servers/connect"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // The timeouts are so long that none of them ends a call.

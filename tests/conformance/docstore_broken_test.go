@@ -17,7 +17,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // brokenDriver is a docstore driver with configurable bugs that Open must detect. With

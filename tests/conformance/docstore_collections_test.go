@@ -20,7 +20,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // docstoreDriver describes how to open collections of one docstore driver.

@@ -18,7 +18,7 @@ import (
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/backends/docstore/consistent"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // cannotOpen checks that Open fails with ErrRefused and an error that contains each

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/docstore"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestDocstoreContractWithSortKey(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/dynamodb"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestDynamoDBOpenRefusesMissingTable(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // burstTurn runs a function under a lock.

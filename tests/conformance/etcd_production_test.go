@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/etcd"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // openingEtcd returns a function for storetest.WantWarnings.

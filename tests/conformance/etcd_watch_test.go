@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // etcdWatchers returns the number of watches on a server.

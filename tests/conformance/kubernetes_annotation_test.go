@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // Another client keeps changing the object, which must not affect the lock's

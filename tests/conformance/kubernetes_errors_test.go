@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestKubernetesOpenRefusesMissingNamespaceOrObject(t *testing.T) {

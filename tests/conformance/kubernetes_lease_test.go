@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestKubernetesLeaseSpecShowsHolder(t *testing.T) {

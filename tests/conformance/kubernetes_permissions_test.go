@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/lock/election"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // leaseRule returns a rule of a Role. If names is not empty, it covers only those Leases.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/kubernetes"
 	"github.com/lockproof/lockproof/internal/servers/container"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // rawAPI is an API client that bypasses the package under test.

@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // countingTransport counts the lists and watches of a configuration's clients, and can

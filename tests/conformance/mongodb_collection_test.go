@@ -11,7 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestMongoDBOpenRefusesMissingCollection(t *testing.T) {

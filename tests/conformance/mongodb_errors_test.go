@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // loseMongoDBReply makes one write whose reply is lost. The driver's heartbeat may absorb

@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/backends/mongodb"
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // A reply holds 16 MiB, so this directory takes a cursor.

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestPostgresLostReplyIsIndefinite(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // lastQuery is a [pgx.QueryTracer] that keeps the last statement.

@@ -15,7 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // connectPostgres returns a new pool, which uses the address via if it is not empty.

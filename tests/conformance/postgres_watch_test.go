@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/backends/postgres"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // postgresListeners returns the number of listening connections.

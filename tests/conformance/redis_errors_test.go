@@ -9,7 +9,7 @@ import (
 
 	"github.com/lockproof/lockproof/backends/redis"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // evalshaCalls returns the server's count of EVALSHA commands.

@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/backends/redis"
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // openingRedis returns a function for storetest.WantWarnings.

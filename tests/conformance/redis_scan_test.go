@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // Clients in other languages depend on this layout.

@@ -10,7 +10,7 @@ import (
 	"github.com/lockproof/lockproof/backends/redis"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/lock"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // redisSubscribers returns the number of subscribers to the changes under a prefix.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/servers/container"
 	"github.com/lockproof/lockproof/internal/servers/require"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 func TestMain(m *testing.M) {

@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/sim"
-	"github.com/lockproof/lockproof/tests/conformance/storetest"
+	"github.com/lockproof/lockproof/tests/internal/storetest"
 )
 
 // This file tests the live world's proxy between a real client and a real
