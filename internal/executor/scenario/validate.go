@@ -158,6 +158,9 @@ func (s Scenario) validateProbe() error {
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)
 	case len(s.Plan) > 0 || s.Prologue != nil:
 		return errors.New("probe: cannot be combined with a plan or a prologue")
+	case s.Kind != history.KindLibrary:
+		// A further workload may have scripts of its own, too.
+		return s.Probe.Profile.Validate()
 	}
 	if err := s.Probe.Validate(); err != nil {
 		return fmt.Errorf("probe: %w", err)
