@@ -1,5 +1,8 @@
 package explore
 
+// This file reads and updates baselines. A baseline is a text file that lists the IDs of known
+// findings, so that only new findings fail a run.
+
 import (
 	"errors"
 	"fmt"
@@ -16,14 +19,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxBaselineSize bounds a baseline file, which has a line for each finding.
+// maxBaselineSize is the greatest size of a baseline file, in bytes.
 const maxBaselineSize = 1 << 20
 
+// baselineHeader begins a new baseline file.
 const baselineHeader = `# Known findings of locksim probe, which do not fail a run.
 # One ID per line; # begins a comment.
 `
 
-// findingID matches a Finding.ID. The slash tells a baseline from a file that was named by mistake.
+// findingID matches a Finding.ID. It demands a slash, so that a file which was named as the baseline
+// by mistake is rejected.
 var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 
 // swappedSuffix ends the IDs of a run with Config.Swapped.
@@ -36,6 +41,7 @@ func ReadBaseline(path string) ([]string, error) {
 	return ids, err
 }
 
+// readBaseline is like ReadBaseline, but also returns the text of the file.
 func readBaseline(path string) (text string, ids []string, err error) {
 	b, err := resultfile.ReadFile(path, maxBaselineSize)
 	if err != nil {
@@ -74,7 +80,8 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	for _, f := range s.Findings {
 		for _, id := range f.IDs() {
 			if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, id) {
-				added, known = append(added, id), append(known, id)
+				added = append(added, id)
+				known = append(known, id)
 				text += id + "  # " + humanize.Line(f.Title) + "\n"
 			}
 		}
@@ -89,16 +96,20 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	return added, nil
 }
 
-// NoteStale adds a note that lists the IDs in c.Accepted that no finding has. It does nothing if only
-// some of the probes were run.
+// NoteStale adds a note that lists the IDs in c.Accepted that no finding has, unless only some of
+// the probes were run. It adds another note for each line of the baseline that has only the kind of
+// a failing finding, and not its whole ID.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
+		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
+		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
 		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {
-			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; list the whole id, or update the baseline")
+			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; "+
+				"list the whole id, or update the baseline")
 		}
 	}
 	complete := !s.Interrupted && s.Incomplete == "" && len(c.Only) == 0

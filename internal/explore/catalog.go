@@ -6,31 +6,31 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// A catalog lists the probes of a run, and orders them.
+// A catalog is the plan: it lists the probes of a run, and orders them.
 type catalog struct {
+	// entries are the probes, in the order in which they were planned.
 	entries []*entry
-	named   map[string]*entry
-	// faults has the names of the faults, and sites the steps or scripts of each class of probes, as they were planned.
+	// planned has the same elements as entries, in the type that the workload sees.
+	planned []workload.Planned
+	// named has the entries by the names of their probes.
+	named map[string]*entry
+	// faults numbers the names of the faults, in the order in which they were planned.
 	faults numbering
-	sites  map[string]numbering
-	// scriptOf has the script of each step.
-	scriptOf map[string]string
-	// unsupported has the faults that cannot be injected, with the reason.
-	unsupported map[string]string
+	// sites numbers the steps or scripts within each class of probes; see insert.
+	sites map[string]numbering
 }
 
 func newCatalog() catalog {
-	return catalog{
-		named: map[string]*entry{}, faults: numbering{}, sites: map[string]numbering{},
-		scriptOf: map[string]string{}, unsupported: map[string]string{},
-	}
+	return catalog{named: map[string]*entry{}, faults: numbering{}, sites: map[string]numbering{}}
 }
 
 // A numbering numbers names from 0, in the order of their first use.
 type numbering map[string]int
 
+// of returns the number of a name, and gives a new name the next number.
 func (n numbering) of(name string) int {
 	if _, known := n[name]; !known {
 		n[name] = len(n)
@@ -38,31 +38,48 @@ func (n numbering) of(name string) int {
 	return n[name]
 }
 
-// insert lists a probe, unless it is listed already. Simpler faults and shorter scripts must be inserted first.
+// insert lists the probe p, unless it is listed already, and returns its entry. Simpler faults and
+// shorter scripts must be inserted first.
 //
-// Probes with the same fault in the same kind of call form a class, as do scripts with the same features. The classes
-// take turns in the queue, so that different faults come early, and a failure comes after those that it may shrink to.
-func (c *catalog) insert(p script.Probe, l lane) *entry {
+// The probes with the same fault and reaction in the same kind of call form a class, and so do the
+// generated scripts with the same features. The classes take turns in the queue: the first probe of
+// every class comes before the second of any. So many different faults are tried early, and a probe
+// runs after the simpler ones to which its failure may shrink.
+func (c *catalog) insert(p script.Probe, l workload.Lane) *entry {
 	if x := c.named[p.Name()]; x != nil {
 		return x
 	}
-	x, index := &entry{probe: p, calls: p.Calls(), lane: l}, len(c.entries)
-	c.entries, c.named[p.Name()] = append(c.entries, x), x
-	class, site := cmp.Or(p.FaultName(), p.Script)+"/"+string(p.Reaction)+" in "+string(p.FindStep().Call), p.Point.Step
+	x := &entry{probe: p, calls: p.Calls(), lane: l}
+	index := len(c.entries)
+	c.entries = append(c.entries, x)
+	c.planned = append(c.planned, x)
+	c.named[p.Name()] = x
+
+	class := cmp.Or(p.FaultName(), p.Script) + "/" + string(p.Reaction) + " in " + string(p.FindStep().Call)
+	site := p.Point.Step
 	if x.generated() {
-		class, site = strings.Join(slices.Compact(slices.Sorted(slices.Values(x.calls.Features()))), "+"), p.Script
+		class = strings.Join(slices.Compact(slices.Sorted(slices.Values(x.calls.Features()))), "+")
+		site = p.Script
 	}
 	if c.sites[class] == nil {
 		c.sites[class] = numbering{}
 	}
-	// A request may arrive together with its cancellation, and the server then applies it or not. The ID of a
-	// finding must not depend on that race, so the other reactions come first.
+	// The default reaction comes first, and a cancellation last. A request may arrive together with its
+	// cancellation, and the server then applies it or not. The ID of a finding must not depend on that race.
 	reaction := rank(p.Reaction != script.Stays) + rank(p.Reaction == script.Cancels)
 	x.order = []int{
-		rank(isFollowUp(p)), rank(p.HasSecond()), strings.Count(p.Then, "+"),
-		c.sites[class].of(site), reaction, int(l), c.faults.of(p.FaultName()), index,
+		rank(p.IsFollowUp()),
+		rank(p.HasSecond()),
+		strings.Count(p.Then, "+"), // shorter continuations first
+		c.sites[class].of(site),    // the probe's turn in its class
+		reaction,
+		int(l),
+		c.faults.of(p.FaultName()),
+		index,
 	}
-	x.size = []int{rank(isFollowUp(p)), rank(l >= longLane), rank(p.HasFault())}
+	// A follow-up is less simple than any other probe. Next come the slow probes, and then those with a
+	// fault.
+	x.size = []int{rank(p.IsFollowUp()), rank(l >= workload.LongLane), rank(p.HasFault())}
 	if !p.HasFault() {
 		x.size = append(x.size, rank(!x.generated()), len(x.calls), len(x.calls.Features()), index)
 	} else {
@@ -71,22 +88,16 @@ func (c *catalog) insert(p script.Probe, l lane) *entry {
 	return x
 }
 
-func (c *catalog) cannotInject(x *entry) bool {
-	return c.unsupported[x.probe.FaultName()] != "" || c.unsupported[string(x.probe.Second.Fault.Effect)] != ""
-}
+// Plan implements workload.Explorer.
+func (c *catalog) Plan() []workload.Planned { return c.planned }
 
-// selected returns the entries that Config.Only selects, and that have run or will.
-func (c *catalog) selected() []*entry {
-	return filter(c.entries, func(x *entry) bool { return !x.optional && !x.skipped })
-}
-
-// isFollowUp reports whether p has a continuation or a second fault.
-func isFollowUp(p script.Probe) bool { return p.Then != "" || p.HasSecond() }
-
-// rank sorts false before true.
-func rank(b bool) int {
-	if b {
-		return 1
+// Find implements workload.Explorer.
+func (c *catalog) Find(name string) workload.Planned {
+	if x := c.named[name]; x != nil {
+		return x
 	}
-	return 0
+	return nil
 }
+
+// selected returns the entries that Config.Only selects, and that have run or will run.
+func (c *catalog) selected() []*entry { return filter(c.entries, (*entry).Selected) }

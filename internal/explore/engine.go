@@ -3,8 +3,6 @@ package explore
 import (
 	"context"
 	"crypto/sha256"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
@@ -12,110 +10,126 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
-	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/registry"
 )
 
 // Config configures Run. The zero value works on the simulated store.
 type Config struct {
 	// Backends must contain the scenario's backend, unless that is scenario.BackendSim.
 	Backends []backend.Kind
-	// Remote, if set, plays the probes. Run then starts no server, and only plans and checks them.
+	// Remote, if set, plays the probes. Run then starts no server, and only plans and checks the
+	// probes.
 	Remote Remote
 	// Strict makes every limitation and warning a violation.
 	Strict bool
-	// Accepted lists the IDs of known findings.
+	// Accepted lists the IDs of known findings, usually from a baseline. They do not fail the run.
 	Accepted []string
-	// Swapped marks the second run of two subjects, in which they have changed places. Its IDs end in ":swapped", so that
-	// a known bug of one subject does not hide the same bug in the other.
+	// Swapped marks the second run of two subjects, in which the subjects have changed places. The
+	// IDs of its findings end in ":swapped", so that a known bug of one subject does not hide the
+	// same bug in the other.
 	Swapped bool
-	// Exhaustive also runs the probes that contain a script with two holders, as a baseline needs. It is implied
-	// by Accepted.
+	// Exhaustive runs and confirms everything that a baseline needs. Otherwise a probe is skipped if
+	// it contains a script that is already known to give two holders. Accepted implies Exhaustive.
 	Exhaustive bool
-	// Budget, if the default probes leave some of it, is spent on longer scripts and more continuations.
+	// Budget is how long the run may take. Any time that the default probes leave is spent on longer
+	// scripts and more continuations. The default probes all run, even if they take longer.
 	Budget time.Duration
-	// Only, if set, selects probes: each element the probe with that name, or else those whose name begins
-	// with it, or whose fault or reaction has that name.
+	// Only, if set, selects probes. An element selects the probe with that name. If there is none,
+	// it selects the probes whose names begin with it, or whose fault or reaction has that name.
 	Only []string
 	// FailFast ends the run at the first confirmed violation that Accepted does not list.
 	FailFast bool
-	// Found, if set, is called with each such violation as soon as it is shrunk and, if it depends on timing, has
-	// recurred. If a later probe shrinks it further, a note of the summary says so.
+	// Found, if set, is called with each confirmed violation that Accepted does not list, as soon as
+	// that has been shrunk. If a later probe shrinks it further, a note of the summary says so.
+	// Found is called on the goroutine of Run.
 	Found func(finding.Finding)
-	// Progress, if set, is called after each probe. It and Found are called on the goroutine of Run.
+	// Progress, if set, is called after each probe, on the goroutine of Run.
 	Progress func(Progress)
 	// Notify, if set, receives messages that should be shown at once, such as an estimate of the
 	// duration.
 	Notify func(message string)
 }
 
-// Progress is the state of Run. Planned is 0 while the lock is being measured.
+// Progress says how far Run has got.
 type Progress struct {
-	Done, Planned int
+	// Done is the number of selected probes that have had a run.
+	Done int
+	// Planned is the number of selected probes so far. It is 0 while the lock is being measured.
+	Planned int
 	// Violations is the number of findings that are confirmed, and fail the run.
 	Violations int
 }
 
 func (c Config) exhaustive() bool { return c.Exhaustive || len(c.Accepted) > 0 }
 
-// engine is the state of Run. Only the goroutine of Run uses it.
+// An engine is the state of one call of Run. Only the goroutine of Run uses it. The workload sees it
+// as a workload.Explorer, whose exported methods are documented there.
 type engine struct {
 	Config
-	Summary
-	labs
+	workload.Facts
 	catalog
-	measurement
-	followUps
 	tally
-	queue     queue
-	placement executor.Placement // of a probe's first run
-	// delegated counts the jobs for the Remote, by the hash of their assignment.
+
+	subject subjects.Subject
+	// scenario has the settings that all probes share. Its Probe is nil.
+	scenario scenario.Scenario
+	workload workload.Workload
+	// player plays the probes on this host. If there is a Remote, it plays none.
+	player player
+	queue  queue
+	// delegated counts the jobs that were sent to the Remote, by the hash of their assignment.
 	delegated map[[sha256.Size]byte]int
-	// began is the start of the run. After deadline, if that is set, no new probe starts.
-	began, deadline time.Time
+	// began is the start of the run.
+	began time.Time
+	// deadline, if it is set, is the time after which no probe starts its first run.
+	deadline time.Time
+	// interrupted is set if the context of Run has ended.
+	interrupted bool
 }
 
-// measurement is what the runs without faults have shown, besides the profile.
-type measurement struct {
-	samples []*executor.Result
-	// idleOps has the operations that a client sends while it is idle.
-	idleOps map[string]bool
-	// laterRenewals has, for each sample of a long hold with renewals, the holder's requests after its first lease.
-	// Earlier ones may be the tail of its acquire.
-	laterRenewals [][]wire.Request
-}
-
-// followUps is what continuations and second faults are planned from.
-type followUps struct {
-	// followed are the elements of Config.Only that select such probes.
-	followed []string
-	// covered has the situations that have their continuations, and the requests that have their second faults.
-	covered map[any]bool
-}
-
-// tally is what the probes have shown so far.
+// A tally is what the probes have shown so far.
 type tally struct {
+	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure
-	// groups are the findings. outdated is set if a failure has come or changed since they were formed.
-	groups   []*group
+	// groups are the findings.
+	groups []*group
+	// outdated is set if a failure has come, gone or had another run since the groups were formed.
 	outdated bool
-	// parts has the probes that a finding may shrink to, and announced the ID with which it was passed to Config.Found.
-	parts     map[*entry][]*entry
+	// parts has, for a probe with a bug, the simpler probes to which that bug may shrink, and which had
+	// not run when it was found.
+	parts map[*entry][]*entry
+	// announced has the failures that were passed to Config.Found, with the ID that each had then.
 	announced map[*failure]string
-	state     Progress
-	// failedStarts counts the latest runs, whose clients have all failed to start.
+	// state is what Config.Progress is told.
+	state Progress
+	// failedStarts counts the latest runs in a row whose clients or server failed to start.
 	failedStarts int
 }
 
-// simulations is how many simulated probes run side by side. It does not depend on the host, so neither does the result.
+// simulations is how many simulated probes run side by side. The order in which results arrive
+// depends on this number, so it must not depend on the host.
 const simulations = 16
 
-func newEngine(l labs, s scenario.Scenario, c Config) *engine {
-	e := &engine{Config: c, Summary: Summary{Scenario: s}, labs: l, catalog: newCatalog(), placement: executor.Reused, began: time.Now()}
-	e.covered, e.parts, e.announced = map[any]bool{}, map[*entry][]*entry{}, map[*failure]string{}
-	e.delegated = map[[sha256.Size]byte]int{}
+// newEngine returns an engine with an empty plan. s is the result of baseScenario.
+func newEngine(subject subjects.Subject, s scenario.Scenario, c Config) *engine {
+	e := &engine{
+		Config:    c,
+		Facts:     workload.Facts{Placement: executor.Reused, Unsupported: map[string]string{}},
+		catalog:   newCatalog(),
+		tally:     tally{parts: map[*entry][]*entry{}, announced: map[*failure]string{}},
+		subject:   subject,
+		scenario:  s,
+		workload:  registry.ForSubject(subject),
+		player:    newPlayer(subject, s, c.Backends),
+		delegated: map[[sha256.Size]byte]int{},
+		began:     time.Now(),
+	}
 	switch {
 	case e.simulated():
-		e.queue.window.size, e.queue.inOrder = simulations, true
+		e.queue.window.size = simulations
+		e.queue.inOrder = true
 	case c.Remote != nil:
 		e.queue.remote = c.Remote
 	default:
@@ -124,102 +138,116 @@ func newEngine(l labs, s scenario.Scenario, c Config) *engine {
 	return e
 }
 
-// add plans a probe, unless it is planned already.
-func (e *engine) add(p script.Probe) *entry { return e.insert(p, e.laneOf(p)) }
+func (e *engine) Add(p script.Probe) workload.Planned { return e.add(p) }
 
-// addRun adds a run to an entry.
+// add plans a probe, unless it is planned already, and returns its entry.
+func (e *engine) add(p script.Probe) *entry { return e.insert(p, e.player.Lane(p)) }
+
+// addRun adds a run to the entry x, and its new failures to the tally.
 func (e *engine) addRun(x *entry, r run) {
 	e.failures = append(e.failures, x.add(r)...)
 	e.outdated = e.outdated || len(x.failures) > 0
 }
 
-// adopt makes a run of the measurement count for its probe, which then need not run again.
-func (e *engine) adopt(r *executor.Result) { e.addRun(e.add(*r.Scenario.Probe), run{Result: r}) }
+func (e *engine) Adopt(r *executor.Result) { e.addRun(e.add(*r.Scenario.Probe), run{Result: r}) }
 
+func (e *engine) Forget(p workload.Planned) {
+	x := p.(*entry)
+	x.runs = nil
+	x.failures = nil
+	e.failures = filter(e.failures, func(f *failure) bool { return f.entry != x })
+	e.outdated = true
+}
+
+func (e *engine) Reset() {
+	e.queue.clear()
+	e.catalog = newCatalog()
+}
+
+// scenarioOf returns the scenario in which p is played with the present profile.
 func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
-	s := e.Scenario
-	p.Profile, p.Strict = e.Profile, e.Strict
+	p.Profile = e.Profile
+	p.Strict = e.Strict
+	s := e.scenario
 	s.Probe = &p
 	return s
 }
 
-func (e *engine) simulated() bool { return scenario.Simulated(e.Scenario.Backend) }
+func (e *engine) simulated() bool { return scenario.Simulated(e.scenario.Backend) }
 
-func (e *engine) note(text string) {
-	if !slices.Contains(e.Notes, text) {
-		e.Notes = append(e.Notes, text)
+func (e *engine) Notify(message string) {
+	if e.Config.Notify != nil {
+		e.Config.Notify(message)
 	}
 }
 
-// noteFirst adds a note, unless there is one with the same beginning.
-func (e *engine) noteFirst(beginning, rest string) {
-	if !slices.ContainsFunc(e.Notes, func(note string) bool { return strings.HasPrefix(note, beginning) }) {
-		e.note(beginning + rest)
-	}
-}
-
-// noteNotTested adds to NotTested, which has one element for each reason.
-func (e *engine) noteNotTested(what, why string) {
-	if i := slices.IndexFunc(e.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
-		e.NotTested[i].What += ", " + what
-	} else {
-		e.NotTested = append(e.NotTested, NotTested{What: what, Why: why})
-	}
-}
-
-func (e *engine) notify(message string) {
-	if e.Notify != nil {
-		e.Notify(message)
-	}
-}
-
+// progress calls Config.Progress, if that is set.
 func (e *engine) progress() {
 	if e.Config.Progress != nil {
 		e.Config.Progress(e.state)
 	}
 }
 
-// workers returns how many probes run side by side.
-func (e *engine) workers(at executor.Placement) int {
+func (e *engine) Workers(at executor.Placement) int {
 	if e.Remote != nil {
 		return e.Remote.Capacity()
 	}
-	return e.labs.workers(e.scenarioOf(script.Probe{}), at)
+	return e.player.workers(e.scenarioOf(script.Probe{}), at)
 }
 
-// player returns a function that plays and checks the probe of s as a says, here or on a worker.
-func (e *engine) player(s scenario.Scenario, a assignment) func(context.Context) report {
+func (e *engine) RampUp() {
+	if e.player.Isolated() {
+		e.queue.window.startAt(e.Workers(executor.Fresh))
+	} else {
+		e.queue.window.widen()
+	}
+}
+
+// playFunc returns a function that plays and checks the probe of s as a says, on this host or on a
+// worker. That function may run on any goroutine.
+func (e *engine) playFunc(s scenario.Scenario, a workload.Assignment) func(context.Context) report {
 	if e.Remote != nil {
-		a.Subject, a.Probe = s.Subject, *s.Probe
+		a.Subject = s.Subject
+		a.Probe = *s.Probe
 		return e.delegate(s, a)
 	}
 	return func(ctx context.Context) report {
-		r, err := e.play(ctx, s, a)
+		r, err := e.player.play(ctx, s, a)
 		return report{result: r, err: err}
 	}
 }
 
-// newJob returns a job that passes its results to done.
-func (e *engine) newJob(a assignment, done func(*executor.Result, error) error) *job {
+// newJob returns a job that plays a with the present profile, and passes its results to done.
+func (e *engine) newJob(a workload.Assignment, done func(*executor.Result, error) error) *job {
 	s := e.scenarioOf(a.Probe)
 	return &job{
-		assignment: a, limit: e.limit(s, a), play: e.player(s, a),
+		Assignment: a,
+		limit:      e.player.limit(s, a),
+		play:       e.playFunc(s, a),
 		done: func(r *executor.Result, err error) error {
 			if r != nil && r.Outcome.Stray != "" {
-				e.noteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
+				e.NoteFirst("the adapter's standard output has lines that are no messages, such as: ", r.Outcome.Stray)
 			}
 			return done(r, err)
 		},
 	}
 }
 
-// playEach runs probes that measure the lock, ahead of any others, and returns their results in order. Each retry
-// leaves a quarter as many side by side.
-func (e *engine) playEach(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {
-	results, left := make([]*executor.Result, len(probes)), len(probes)
-	abandoned := false // the caller has had an error, and may go on regardless
+func (e *engine) PlayNow(ctx context.Context, a workload.Assignment) (*executor.Result, error) {
+	s := e.scenario
+	s.Probe = new(a.Probe)
+	r := e.playFunc(s, a)(ctx)
+	return r.result, r.err
+}
+
+func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {
+	results := make([]*executor.Result, len(probes))
+	left := len(probes)
+	// The caller may go on after an error. The jobs that are still queued then complete during its
+	// later calls, which their errors must not end.
+	abandoned := false
 	for i, p := range probes {
-		a := assignment{Probe: p, Placement: e.placement, Retries: 2 * retry, Samples: len(probes)}
+		a := workload.Assignment{Probe: p, Placement: e.Placement, Retries: 2 * retry, Samples: len(probes)}
 		j := e.newJob(a, func(r *executor.Result, err error) error {
 			results[i] = r
 			left--
@@ -228,7 +256,7 @@ func (e *engine) playEach(ctx context.Context, probes []script.Probe, retry int)
 			}
 			return err
 		})
-		j.order = []int{-1, i}
+		j.order = []int{-1, i} // ahead of every part of the queue
 		e.queue.push(j)
 	}
 	for left > 0 {

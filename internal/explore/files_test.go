@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -122,7 +123,7 @@ func TestFileCallsOfProbesAreApart(t *testing.T) {
 
 func wantNoFileCalls(t *testing.T, quirk, why string) {
 	s := probeFiles(t, fileLock(t, quirk), "once")
-	listed := func(n explore.NotTested) bool {
+	listed := func(n workload.NotTested) bool {
 		return n.What == "faults at file calls" && strings.Contains(n.Why, why)
 	}
 	if s.Count(executor.ProbeOK) == 0 || !slices.ContainsFunc(s.NotTested, listed) {

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -62,7 +61,8 @@ func drawSymptom(t *rapid.T) verdict.Symptom {
 func drawEntries(t *rapid.T) []*entry {
 	e, probes := testEngine(), lockProbes()
 	if rapid.Bool().Draw(t, "application") {
-		e.Scenario.Application, probes = &subjects.Application{}, applicationProbes()
+		e.scenario.Kind = history.KindLeader
+		probes = applicationProbes()
 	}
 	e.Profile.Permanent = rapid.Bool().Draw(t, "permanent")
 	for _, p := range probes {
@@ -71,7 +71,7 @@ func drawEntries(t *rapid.T) []*entry {
 		r := e.resultOf(p, symptoms...)
 		r.Outcome.Steps = []executor.StepSpan{{Step: rapid.SampledFrom([]string{"hold", script.StepLateRelease, script.StepReuse}).Draw(t, "step")}}
 		r.History = history.Events{{Op: history.OpRelease}}
-		e.adopt(r)
+		e.Adopt(r)
 	}
 	return e.entries
 }
@@ -80,10 +80,9 @@ func summaryOf(entries []*entry, accepted []string) *Summary {
 	e := testEngine()
 	e.Accepted = accepted
 	for _, x := range entries {
-		e.adopt(x.result())
+		e.Adopt(x.Result())
 	}
-	e.summarize()
-	return &e.Summary
+	return e.summarize()
 }
 
 func baselineOf(s *Summary) (ids []string) {
@@ -139,7 +138,7 @@ func TestBaselineMustListEveryID(t *testing.T) {
 func TestBaselineTellsTheFaultsOfAnApplicationApart(t *testing.T) {
 	for _, kind := range []verdict.SymptomKind{verdict.LateWork, verdict.Overwrite, verdict.Stuck} {
 		e := testEngine()
-		e.Scenario.Application = &subjects.Application{}
+		e.scenario.Kind = history.KindLeader
 		for _, p := range applicationProbes()[2:] {
 			e.addFailure(p, verdict.Symptom{Kind: kind})
 		}

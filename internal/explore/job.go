@@ -2,105 +2,76 @@ package explore
 
 import (
 	"context"
-	"errors"
-	"runtime"
-	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/registry"
 )
 
-// An assignment says what a job plays, and beside how many others. It is all that a Worker is told.
-type assignment struct {
-	// Subject is the name of the victim's subject.
-	Subject   string
-	Probe     script.Probe
-	Placement executor.Placement
-	Lane      lane
-	// Retries counts the earlier runs that decided nothing. Each halves the number of jobs that it may run beside.
-	Retries int
-	// Samples is 0, unless the job measures the lock. It is then the number of jobs in that measurement.
-	Samples int
-	// TriesSharing replaces the probe by labs.trySharing.
-	TriesSharing bool
-}
-
-// A job is one run of a probe.
+// A job is one run of a probe that is waiting in the queue or in progress.
 type job struct {
-	assignment
-	// order is its place in the queue, for slices.Compare.
+	workload.Assignment
+	// order is the job's place in the queue, for slices.Compare.
 	order []int
-	// At most limit jobs of its lane run side by side.
+	// limit is how many jobs of its lane may run side by side, including this one.
 	limit int
-	// wanted, if set, is asked just before the job starts, and may drop it.
+	// wanted, if set, is called just before the job starts. If it returns false, the job is dropped.
 	wanted func() bool
-	// play runs on a goroutine of its own. done gets its results on the queue's goroutine.
+	// play plays the probe, on a goroutine of its own.
 	play func(context.Context) report
+	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the
+	// present call of queue.step.
 	done func(*executor.Result, error) error
 }
 
-// A report has the results of a job. With an error, result is of what happened until then, or nil.
+// A report has the results of a job.
 type report struct {
+	// result is the checked run. With an error, it has what happened until then, or is nil.
 	result *executor.Result
 	err    error
-	// overloaded is set by a Worker whose host was overloaded.
+	// overloaded is set by a Worker whose host was overloaded when the job ended.
 	overloaded bool
 }
 
-// maxMemory is how many bytes the processes of clients that do not share one may use together.
-const maxMemory = 1500 << 20
+// A player plays the probes of one subject on this host, and checks them.
+type player struct{ workload.Player }
 
-// workers returns how many probes like that of s run side by side on this host. Those without processes of their own are
-// limited by the rate at which the Lab starts them.
-func (l labs) workers(s scenario.Scenario, at executor.Placement) int {
-	switch {
-	case scenario.Simulated(s.Backend):
+// newPlayer returns the player of the subject's workload, for the backend of s.
+func newPlayer(subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) player {
+	setting := workload.Setting{Subject: subject, Backend: s.Backend, Backends: backends, Busy: BusyHost()}
+	return player{registry.ForSubject(subject).NewPlayer(setting)}
+}
+
+// play plays and checks the probe of s. With an error, the result has what happened until then, or is
+// nil.
+func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
+	r, err := p.Play(ctx, s, a)
+	if r != nil {
+		workload.Judge(ctx, r)
+	}
+	return r, err
+}
+
+// workers returns how many probes like that of s may run side by side on this host.
+func (p player) workers(s scenario.Scenario, at executor.Placement) int {
+	if scenario.Simulated(s.Backend) {
 		return simulations
-	case l.replicas != nil:
-		return l.replicas.Workers(s)
-	case at == executor.Shared || l.subject.Program == nil:
-		return maxWorkers
 	}
-	n := workersPerCPU * runtime.GOMAXPROCS(0) * int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
-	return min(n, maxWorkers, int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles))))
+	return p.Workers(s, at)
 }
 
-// limit returns how many jobs run side by side in the lane of a, whose scenario is s.
-func (l labs) limit(s scenario.Scenario, a assignment) int {
+// limit returns how many jobs may run side by side in the lane of a, whose scenario is s.
+func (p player) limit(s scenario.Scenario, a workload.Assignment) int {
 	switch {
-	case a.Samples > 0:
-		return max(1, min(a.Samples, l.workers(s, a.Placement)/2))
-	case a.Lane == serverLane:
+	case a.Samples > 0: // a measurement leaves the host room, because load would lengthen its times
+		return max(1, min(a.Samples, p.workers(s, a.Placement)/2))
+	case a.Lane == workload.ServerLane:
 		return 1
-	case a.Lane == processLane:
-		return l.workers(s, executor.Reused)
+	case a.Lane == workload.ProcessLane:
+		return p.workers(s, executor.Reused)
 	}
-	return l.workers(s, a.Placement)
-}
-
-// errNoServer keeps clients from sharing processes: without a server, only the end of a process is a crash.
-var errNoServer = errors.New("the backend has no server")
-
-// trySharing returns nil if the clients of a program can share processes: each must still use its own proxy after the
-// next one has connected. The error wraps executor.ErrSetup only if not even the first clients start.
-func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
-	first := executor.RunSpec{Subject: l.subject, Scenario: s, Placement: executor.Shared}
-	second, hasServer, started := first, false, false
-	second.Play = func(*executor.Driver) error { return nil }
-	first.Play = func(d *executor.Driver) error {
-		started, hasServer = true, d.HasServer()
-		return errors.Join(l.lab.Run(ctx, second), d.WarmUp(0, script.Victim, script.Contender, script.Observer))
-	}
-	err := l.lab.Run(ctx, first)
-	switch {
-	case err == nil && hasServer:
-		return nil
-	case err == nil:
-		err = errNoServer
-	case started:
-		err = errors.New(err.Error())
-	}
-	l.lab.StopIdle()
-	return err
+	return p.workers(s, a.Placement)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
@@ -82,7 +83,7 @@ func TestRequestAfterGrantIsNoLaterRenewal(t *testing.T) {
 func TestStepNeverSeenIsNotReached(t *testing.T) {
 	subject := toy{releaseHangs: true}.subject()
 	s := run(t, subject, watchable, explore.Config{Only: []string{"acquire/1/crash", "A.acquire+A.release+A.acquire/"}})
-	if !slices.ContainsFunc(s.NotTested, func(n explore.NotTested) bool { return strings.Contains(n.What, "A.acquire+A.release+A.acquire") }) || s.Incomplete == "" {
+	if !slices.ContainsFunc(s.NotTested, func(n workload.NotTested) bool { return strings.Contains(n.What, "A.acquire+A.release+A.acquire") }) || s.Incomplete == "" {
 		t.Errorf("not tested: %v; incomplete: %q", s.NotTested, s.Incomplete)
 	}
 	if s = run(t, subject, watchable, explore.Config{Only: []string{"acquire/1/crash"}}); s.Incomplete != "" {

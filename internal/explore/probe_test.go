@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -381,7 +382,7 @@ func TestLiveProbesShareClients(t *testing.T) {
 	if len(s.Findings) > 0 || s.Count(executor.ProbeOK) == 0 {
 		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(executor.ProbeOK))
 	}
-	if !slices.ContainsFunc(s.NotTested, func(n explore.NotTested) bool { return strings.Contains(n.What, "pause") }) {
+	if !slices.ContainsFunc(s.NotTested, func(n workload.NotTested) bool { return strings.Contains(n.What, "pause") }) {
 		t.Errorf("a client in this process cannot be paused, but not tested is only %v", s.NotTested)
 	}
 }

@@ -1,60 +1,56 @@
 package explore
 
+// This file runs jobs side by side. Two things limit how many: the window (window.go), which follows
+// the load of the host, and the lanes (workload.Lane), each of which has a limit of its own.
+
 import (
 	"context"
 	"runtime"
 	"slices"
 
 	"github.com/lockproof/lockproof/internal/executor"
-)
-
-// A lane is a class of probes that need the same resource.
-type lane int
-
-// The lanes. Probes from longLane on are slow, and no finding waits for them.
-const (
-	mainLane    lane = iota
-	processLane      // needs a process for its victim
-	longLane         // lasts for many leases
-	serverLane       // disturbs a server that only this lane uses
-	aloneLane        // takes all CPU time, or disturbs the common server, so no other lane runs beside it
-	lanes
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
 // A host decides which jobs may run side by side on this machine. It is not safe for concurrent use.
 type host struct {
-	window  window
-	running [lanes]int
+	window window
+	// running counts the jobs in progress in each lane.
+	running [workload.Lanes]int
 }
 
 func newHost() host { return host{window: newWindow(runtime.GOMAXPROCS(0), new(cpuMeter).load)} }
 
-// admits reports whether a may run beside the running jobs, if its lane takes limit of them.
-func (h *host) admits(a assignment, limit int) bool {
-	all, confirms := h.window.open, a.Placement == executor.Fresh
+// admits reports whether a job with the assignment a may start beside the running jobs, if its lane
+// takes limit jobs. It does not ask whether the window has room.
+func (h *host) admits(a workload.Assignment, limit int) bool {
+	all := h.window.open
+	// A job in new processes is there to confirm a failure, which it cannot do during an overload.
+	confirms := a.Placement == executor.Fresh
 	switch {
 	case h.running[a.Lane] >= limit, confirms && h.window.overloaded():
 		return false
 	case a.Retries > 0 && all >= max(1, limit>>a.Retries):
 		return false
-	case a.Lane == aloneLane:
-		return h.running[aloneLane] == all
+	case a.Lane == workload.AloneLane:
+		return h.running[workload.AloneLane] == all
 	}
-	return h.running[aloneLane] == 0
+	return h.running[workload.AloneLane] == 0
 }
 
-func (h *host) enter(l lane) {
+// enter counts a job of the lane l as running.
+func (h *host) enter(l workload.Lane) {
 	h.running[l]++
 	h.window.enter()
 }
 
-// leave ends a job. r is nil if it has no result.
-func (h *host) leave(l lane, r *executor.Result) {
+// leave counts a job of the lane l as ended. r is the job's result, or nil if it has none.
+func (h *host) leave(l workload.Lane, r *executor.Result) {
 	h.running[l]--
 	h.window.leave(r)
 }
 
-// A completion has the results of a job.
+// A completion is a job that has ended, with its results.
 type completion struct {
 	*job
 	report
@@ -63,16 +59,20 @@ type completion struct {
 // A queue runs jobs side by side, as many as the host can take. It is not safe for concurrent use.
 type queue struct {
 	host
-	// remote, if set, takes the place of the host. Each of its workers has a host of its own.
+	// remote, if set, plays the jobs. Only its capacity then limits them here, because each of its
+	// workers applies the limits of its own host.
 	remote Remote
 	// inOrder makes jobs complete in the order of their start, so that a simulation always has the same result.
 	inOrder bool
 
-	waiting []*job // sorted by order
-	// completions has a channel for each running job. Unless inOrder is set, they are all the same.
+	// waiting has the jobs that have not started, sorted by their order.
+	waiting []*job
+	// completions has a channel for each running job, on which that job reports its end. Unless
+	// inOrder is set, all are the same channel, so that the first job to end is received first.
 	completions []chan completion
 }
 
+// push adds j to the waiting jobs.
 func (q *queue) push(j *job) {
 	i, _ := slices.BinarySearchFunc(q.waiting, j, func(a, b *job) int { return slices.Compare(a.order, b.order) })
 	q.waiting = slices.Insert(q.waiting, i, j)
@@ -81,19 +81,22 @@ func (q *queue) push(j *job) {
 // hurry moves j to the front of the queue, if it is waiting.
 func (q *queue) hurry(j *job) {
 	if i := slices.Index(q.waiting, j); i >= 0 {
-		q.waiting, j.order = slices.Delete(q.waiting, i, i+1), nil
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		j.order = nil // sorts before any other order
 		q.push(j)
 	}
 }
 
-// step starts the jobs that have room, and waits for one to complete.
+// step starts the waiting jobs for which there is room, waits for one job to end, and calls that
+// job's done. It returns the error of done, or the cause of ctx if that has ended. It does not wait
+// if no job is running.
 func (q *queue) step(ctx context.Context) error {
 	if q.remote != nil {
 		q.window.size = float64(q.remote.Capacity())
 	}
 	for i := 0; i < len(q.waiting) && q.window.hasRoom() && ctx.Err() == nil; {
 		j := q.waiting[i]
-		if q.remote == nil && !q.admits(j.assignment, j.limit) {
+		if q.remote == nil && !q.admits(j.Assignment, j.limit) {
 			if j.Samples > 0 { // no other job may get ahead of a measurement
 				break
 			}
@@ -112,7 +115,8 @@ func (q *queue) step(ctx context.Context) error {
 	q.completions = q.completions[1:]
 	defer q.leave(c.Lane, c.result)
 	if c.overloaded {
-		q.window.suspect = 1 // until it leaves
+		// Let done see the overload of the worker's host. The deferred leave ends it.
+		q.window.suspect = 1
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -120,6 +124,7 @@ func (q *queue) step(ctx context.Context) error {
 	return c.done(c.result, c.err)
 }
 
+// start plays j on a new goroutine, which ends once step or clear has received its completion.
 func (q *queue) start(ctx context.Context, j *job) {
 	var completed chan completion
 	if q.inOrder || len(q.completions) == 0 {
@@ -138,5 +143,7 @@ func (q *queue) clear() {
 		<-completed
 		q.window.leave(nil)
 	}
-	q.waiting, q.completions, q.running = nil, nil, [lanes]int{}
+	q.waiting = nil
+	q.completions = nil
+	q.running = [workload.Lanes]int{}
 }

@@ -1,5 +1,9 @@
 package explore
 
+// This file has the engine's side of playing probes in other processes; worker.go has the other
+// side. A job is sent as a workload.Assignment in JSON, and its result comes back as an envelope.
+// The history is checked again here, so a worker's verdict is never trusted.
+
 import (
 	"bytes"
 	"context"
@@ -16,24 +20,28 @@ import (
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/wire"
-	"github.com/lockproof/lockproof/internal/workload/leader"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A Remote has probes played by other processes. It must be safe for concurrent use.
 type Remote interface {
-	// Do passes job to [Worker.Play] in some process, and returns its result. key is unique in a run, and consists of
-	// letters, digits and "-". A Remote that answers a known key with its earlier result resumes an interrupted run.
+	// Do passes job to [Worker.Play] in some process, and returns the result. key identifies the job
+	// within a run, and consists of letters, digits and "-". The same job has the same key in the
+	// next run, so a Remote can resume an interrupted run by answering a known key with the earlier
+	// result.
 	Do(ctx context.Context, key string, job []byte) ([]byte, error)
 	// Capacity returns how many calls of Do it takes to keep all workers busy.
 	Capacity() int
 }
 
-// delegate returns a function that has a played by the Remote, and checks its history.
-func (e *engine) delegate(s scenario.Scenario, a assignment) func(context.Context) report {
+// delegate returns a function that has the Remote play the assignment a, whose scenario is s, and
+// checks the history that comes back.
+func (e *engine) delegate(s scenario.Scenario, a workload.Assignment) func(context.Context) report {
 	message, err := json.Marshal(a)
 	sum := sha256.Sum256(message)
-	e.delegated[sum]++ // a repetition must not get the result of the first run
+	// Number equal jobs, because a repetition must not get the stored result of the first run.
+	e.delegated[sum]++
 	key := fmt.Sprintf("%x-%d", sum[:12], e.delegated[sum])
 	return func(ctx context.Context) report {
 		if err != nil {
@@ -48,33 +56,48 @@ func (e *engine) delegate(s scenario.Scenario, a assignment) func(context.Contex
 			return report{err: fmt.Errorf("decode the result of the probe %s: %w", a.Probe.Name(), err)}
 		}
 		if r := got.result; r != nil {
-			r.Scenario = s // a run folder must not name a command that came from the network
+			// Use our own scenario, because a run folder must not name a command that came from the network.
+			r.Scenario = s
 			r.Scenario.Probe = new(a.Probe)
-			r.Scenario.Probe.Profile = *r.Params.Profile // the run of an application adds to it
-			judge(ctx, r)
+			r.Scenario.Probe.Profile = *r.Params.Profile // playing the probe may have added to the profile
+			workload.Judge(ctx, r)
 		}
 		return got
 	}
 }
 
-// An envelope is a report as it is sent. It is encoded with gob, since the JSON of a result leaves out what only planning needs.
+// An envelope is a report as a worker sends it. It is encoded with gob, because the JSON of a result
+// leaves out the fields that only planning needs.
 type envelope struct {
+	// Result is the result without its scenario, history and verdict, or nil.
 	Result *executor.Result
-	// History is in JSON, since gob drops a pointer to 0.
+	// History is the history of the result. It is in JSON, because gob turns a pointer to 0 into nil.
 	History []byte
-	// Error is the text of the error, and Causes has its indexes in knownErrors.
-	Error      string
-	Causes     []int
+	// Error is the text of the error, or "" if there is none.
+	Error string
+	// Causes has the indexes in knownErrors of the errors that the error wraps.
+	Causes []int
+	// Overloaded is report.overloaded.
 	Overloaded bool
 }
 
 // errProgram stands for any *program.Error.
 var errProgram error = &program.Error{Reason: errors.New("failed")}
 
-// knownErrors are the errors that the engine tells apart.
-var knownErrors = []error{errProgram, errNoServer, errors.ErrUnsupported, executor.ErrSetup, executor.ErrBypassed, leader.ErrTakesTurns, world.ErrOpen}
+// knownErrors are the errors that the engine and the workloads tell apart. Their order is part of
+// the format of an envelope.
+var knownErrors = []error{
+	errProgram,
+	workload.ErrNoServer,
+	errors.ErrUnsupported,
+	executor.ErrSetup,
+	executor.ErrBypassed,
+	workload.ErrWrongKind,
+	world.ErrOpen,
+}
 
-// A remoteError is the error of a job that a Worker has played.
+// A remoteError is the error of a job that a Worker has played. It has the text of the original
+// error, and wraps the same knownErrors.
 type remoteError struct {
 	text   string
 	causes []error
@@ -84,29 +107,40 @@ func (e *remoteError) Error() string { return e.text }
 
 func (e *remoteError) Unwrap() []error { return e.causes }
 
-// encode returns r without its verdict, and without the secrets of this process, which the receiver does not know.
+// encode returns r as an encoded envelope. It masks the secrets of this process, because the
+// receiver does not know them, and so could not mask them in its reports.
 func (r report) encode() (_ []byte, err error) {
-	secrets, sent := redact.FromProcess(), envelope{Overloaded: r.overloaded}
+	secrets := redact.FromProcess()
+	sent := envelope{Overloaded: r.overloaded}
 	if r.err != nil {
 		sent.Error = secrets.String(r.err.Error())
 	}
 	for i, cause := range knownErrors {
-		if errors.Is(r.err, cause) || isProgramError(r.err) && isProgramError(cause) {
+		if errors.Is(r.err, cause) || workload.IsProgramError(r.err) && workload.IsProgramError(cause) {
 			sent.Causes = append(sent.Causes, i)
 		}
 	}
 	if r.result != nil {
-		result, outcome := *r.result, *r.result.Outcome
+		// Work on copies, so that r stays as it is.
+		result := *r.result
+		outcome := *r.result.Outcome
 		if sent.History, err = json.Marshal(result.History); err != nil {
 			return nil, err
 		}
-		result.Scenario, result.History, result.Verdict = scenario.Scenario{}, nil, verdict.Verdict{}
+		result.Scenario = scenario.Scenario{}
+		result.History = nil
+		result.Verdict = verdict.Verdict{}
 		outcome.Stray = secrets.String(outcome.Stray)
-		result.Outcome, result.Requests = &outcome, slices.Clone(result.Requests)
+		result.Outcome = &outcome
+		result.Requests = slices.Clone(result.Requests)
 		for i := range result.Requests {
 			q := &result.Requests[i]
-			q.Text, q.Reply = secrets.String(q.Text), secrets.String(q.Reply)
-			q.Takes, q.Releases, q.Deletes = wire.Hold{}, wire.Hold{}, nil
+			q.Text = secrets.String(q.Text)
+			q.Reply = secrets.String(q.Reply)
+			// These fields quote the request without masking, and the receiver does not need them.
+			q.Takes = wire.Hold{}
+			q.Releases = wire.Hold{}
+			q.Deletes = nil
 		}
 		sent.Result = &result
 	}
@@ -115,8 +149,9 @@ func (r report) encode() (_ []byte, err error) {
 	return b.Bytes(), err
 }
 
-// decodeReport decodes the report on an assignment.
-func decodeReport(data []byte, a assignment) (report, error) {
+// decodeReport decodes a worker's report on the assignment a. It returns an error if the report
+// lacks something that the engine relies on.
+func decodeReport(data []byte, a workload.Assignment) (report, error) {
 	var got envelope
 	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&got); err != nil {
 		return report{}, err

@@ -21,6 +21,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
@@ -83,7 +84,7 @@ func TestRemoteRepetitionIsPlayedAgain(t *testing.T) {
 	e, remote := testEngine(), keyRecorder{keys: map[string]bool{}}
 	e.Remote = remote
 	for range 2 {
-		if r := e.player(e.scenarioOf(script.Probe{Script: script.Once}), assignment{})(t.Context()); r.err == nil {
+		if r := e.playFunc(e.scenarioOf(script.Probe{Script: script.Once}), workload.Assignment{})(t.Context()); r.err == nil {
 			t.Error("an empty result was accepted")
 		}
 	}
@@ -112,11 +113,11 @@ func TestReportKeepsErrorsAndDropsSecrets(t *testing.T) {
 	if err != nil || bytes.Contains(data, []byte(secret)) {
 		t.Fatalf("%v: %q", err, data)
 	}
-	got, err := decodeReport(data, assignment{})
+	got, err := decodeReport(data, workload.Assignment{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !errors.Is(got.err, executor.ErrSetup) || !isProgramError(got.err) || errors.Is(got.err, errors.ErrUnsupported) {
+	if !errors.Is(got.err, executor.ErrSetup) || !workload.IsProgramError(got.err) || errors.Is(got.err, errors.ErrUnsupported) {
 		t.Errorf("the error is %#v", got.err)
 	}
 	if !got.overloaded || got.result.Outcome.Situation == nil || got.result.History[0].Holder == nil {
@@ -139,7 +140,7 @@ func FuzzDecodeReport(f *testing.F) {
 	valid, _ := report{result: testEngine().resultOf(script.Probe{}), err: executor.ErrSetup}.encode()
 	f.Add(valid)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if r, err := decodeReport(data, assignment{}); err == nil && r.result == nil && r.err == nil {
+		if r, err := decodeReport(data, workload.Assignment{}); err == nil && r.result == nil && r.err == nil {
 			t.Error("a report has neither a result nor an error")
 		}
 	})

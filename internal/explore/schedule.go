@@ -1,5 +1,9 @@
 package explore
 
+// This file decides which probe runs next. It queues the first run of each probe, records the
+// results, and queues further runs: retries of a probe that is undecided, and repetitions of a probe
+// whose failure must be confirmed.
+
 import (
 	"cmp"
 	"context"
@@ -11,57 +15,78 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/workload/leader"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The parts of the queue, from its front.
+// The parts of the queue, from its front. They are the first element of a job's order.
 const (
+	// confirmations repeat a failure. They come first, so that findings are announced early.
 	confirmations = iota
-	slowProbes    // which would otherwise prolong the run
+	// slowProbes are the first runs in the slow lanes, which would prolong the run if they started late.
+	slowProbes
+	// firstRuns are the first runs of all other probes.
 	firstRuns
+	// retriedRuns are for the probes that no run has decided yet.
 	retriedRuns
-	lastRuns // which need the host to themselves
+	// lastRuns are the runs that need the host to themselves.
+	lastRuns
 )
 
-// enqueue adds the next run of x to the queue, unless one is under way. The repetition of a failure gets new
-// processes. From its second retry on, a probe shares no process, so one that kills its own harms no other.
+func (e *engine) Repeat(x workload.Planned) { e.enqueue(x.(*entry)) }
+
+// enqueue adds the next run of x to the queue, unless x has a job already or was skipped.
+//
+// The repetition of a failure gets new processes, to show that the failure does not depend on
+// earlier probes. From its second retry on, an undecided probe shares no process, so that a probe
+// which kills its process harms no other probe.
 func (e *engine) enqueue(x *entry) {
 	if x.job != nil || x.skipped {
 		return
 	}
-	at, part, retries := e.placement, firstRuns, countUndecided(x.runs)
+	at := e.Placement
+	part := firstRuns
+	retries := countUndecided(x.runs)
 	switch {
 	case slices.ContainsFunc(x.failures, (*failure).needsRepetition):
-		at, part = executor.Fresh, confirmations
-		if retries < maxUndecided-1 { // only its last chance waits until few others run
+		at = executor.Fresh
+		part = confirmations
+		// A confirmation should come soon, so only its last chance waits until few other probes run.
+		if retries < maxUndecided-1 {
 			retries = 0
 		}
 	case retries > 1:
-		at, part = executor.Reused, retriedRuns
+		at = executor.Reused
+		part = retriedRuns
 	case retries > 0:
 		part = retriedRuns
-	case x.lane >= longLane:
+	case x.lane >= workload.LongLane:
 		part = slowProbes
 	}
-	a := assignment{Probe: x.probe, Placement: at, Retries: retries}
+	// A job runs in the main lane, unless it needs the host, the second server, or more processes
+	// than the other jobs do.
+	a := workload.Assignment{Probe: x.probe, Placement: at, Retries: retries}
 	switch {
-	case x.lane == aloneLane:
-		a.Lane, part = aloneLane, lastRuns
-	case x.lane == serverLane:
-		a.Lane = serverLane
-	case x.lane == processLane && e.placement == executor.Shared, at == executor.Fresh && e.replicas == nil:
-		a.Lane = processLane
+	case x.lane == workload.AloneLane:
+		a.Lane = workload.AloneLane
+		part = lastRuns
+	case x.lane == workload.ServerLane:
+		a.Lane = workload.ServerLane
+	case x.lane == workload.ProcessLane && e.Placement == executor.Shared, at == executor.Fresh && !e.player.Isolated():
+		a.Lane = workload.ProcessLane
 	}
 	x.job = e.newJob(a, func(r *executor.Result, err error) error { return e.record(x, r, err) })
-	x.job.order, x.job.wanted = append([]int{part}, x.order...), func() bool { return e.stillWanted(x) }
+	x.job.order = append([]int{part}, x.order...)
+	x.job.wanted = func() bool { return e.stillWanted(x) }
 	e.queue.push(x.job)
 }
 
-// enqueueNew adds the selected probes to the queue that have no result yet, and counts them all.
-func (e *engine) enqueueNew() {
+// Start adds the selected probes to the queue that have no run yet or need a retry, and updates the
+// counts of the progress.
+func (e *engine) Start() {
 	selected := e.selected()
-	e.state.Planned, e.state.Done = len(selected), len(filter(selected, func(x *entry) bool { return len(x.runs) > 0 }))
+	e.state.Planned = len(selected)
+	e.state.Done = len(filter(selected, (*entry).Ran))
 	for _, x := range selected {
 		if len(x.runs) == 0 || e.retries(x) {
 			e.enqueue(x)
@@ -69,7 +94,8 @@ func (e *engine) enqueueNew() {
 	}
 }
 
-// stillWanted reports whether the job of x should start. Otherwise it marks x as skipped.
+// stillWanted reports whether the job of x should start. If not, it marks x as skipped. Only a first
+// run is ever dropped, because a probe that has run must also be decided.
 func (e *engine) stillWanted(x *entry) bool {
 	if len(x.runs) > 0 {
 		return true
@@ -83,16 +109,27 @@ func (e *engine) stillWanted(x *entry) bool {
 	return !x.skipped
 }
 
+// cannotInject reports whether a fault of x is known to be unsupported.
+func (e *engine) cannotInject(x *entry) bool {
+	return e.Unsupported[x.probe.FaultName()] != "" || e.Unsupported[string(x.probe.Second.Fault.Effect)] != ""
+}
+
+// skip drops x from the plan, and from the counts of the progress.
 func (e *engine) skip(x *entry) {
-	x.skipped, x.job = true, nil
+	x.skipped = true
+	x.job = nil
 	if !x.optional {
 		e.state.Planned--
 		e.state.Done -= min(1, len(x.runs))
 	}
 }
 
-// retries reports whether x is run again for want of a decision. The later retries are slow. They are not worth it
-// if the lock has failed anyway, nor the last if so many probes need it that the load cannot be ours.
+// retries reports whether x is run again because no run has decided it. A simulated probe never is,
+// because it would have the same result.
+//
+// The later retries are slow, because few other probes may run beside them. They are left out if the
+// lock has failed anyway, unless a baseline needs every result. The last retry is also left out if
+// more probes need it than can run at once, because the load then cannot come from our own probes.
 func (e *engine) retries(x *entry) bool {
 	switch {
 	case e.simulated() || !x.undecided():
@@ -101,41 +138,50 @@ func (e *engine) retries(x *entry) bool {
 		return false
 	}
 	last := func(x *entry) bool { return countUndecided(x.runs) >= maxUndecided-1 }
-	return !last(x) || len(filter(e.entries, last)) <= e.workers(executor.Reused)
+	return !last(x) || len(filter(e.entries, last)) <= e.Workers(executor.Reused)
 }
 
-// maxFailedStarts is the number of runs in a row whose clients or server may fail to start. After that, the rest would too.
+// maxFailedStarts is the number of runs in a row whose clients or server may fail to start. The run
+// then ends, because the remaining probes would fail too.
 const maxFailedStarts = 20
 
-// record adds the results of a job to its entry. It returns an error only if that concerns the whole run.
+// record adds the results of a job to its entry x, and queues a retry if one is needed. Most errors
+// only make the run unknown. record returns an error only if that must end the whole run.
 func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	x.job = nil
 	overloaded := e.queue.window.overloaded()
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
-	case errors.Is(err, leader.ErrTakesTurns):
+	case errors.Is(err, workload.ErrWrongKind):
 		return err
 	case unsupported && x.hasEvidence():
+		// Skipping the probe would hide what its earlier runs have shown.
 		r = e.unknown(x, r, err)
 	case unsupported:
-		e.unsupported[cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
+		name := cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())
+		e.Unsupported[name] = strings.TrimSuffix(err.Error(), ": "+errors.ErrUnsupported.Error())
 		e.skip(x)
-		for _, alike := range filter(e.entries, e.cannotInject) { // so that they leave the count at once
+		// Move the other probes with this fault to the front, where stillWanted drops them, so that
+		// they leave the count of planned probes at once.
+		for _, alike := range filter(e.entries, e.cannotInject) {
 			e.queue.hurry(alike.job)
 		}
 		return nil
 	case errors.Is(err, executor.ErrSetup) && !e.simulated():
 		err = fmt.Errorf("a new client failed, although the lock worked at first; if the host is busy, try a longer ttl: %w", err)
 		r = e.unknown(x, r, err)
-		if !overloaded { // or a lock that fails now and then would pass
+		// Unless the load explains the failure, no later run makes up for it. Otherwise a lock that
+		// fails to start now and then would pass.
+		if !overloaded {
 			x.suspect = r
 			e.failedStarts++
 		}
-	case errors.Is(err, world.ErrOpen): // an earlier server has started, and the lock is not to blame
+	case errors.Is(err, world.ErrOpen):
+		// The server did not start, although it did for the measurement. The lock is not to blame.
 		r = e.unknown(x, r, err)
 		e.failedStarts++
-	case isProgramError(err):
-		e.noteFirst("a process of the adapter failed during ", x.probe.Name()+", and its probes were repeated: "+err.Error())
+	case workload.IsProgramError(err):
+		e.NoteFirst("a process of the adapter failed during ", x.probe.Name()+", and its probes were repeated: "+err.Error())
 		r = e.unknown(x, r, err)
 	case err != nil:
 		return err
@@ -155,12 +201,19 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	return nil
 }
 
-// unknown returns the result of a run that ended in an error, given what happened until then, or nil. That says
-// nothing about the lock, except that two holders may be the cause of the error as well as its effect.
+// unknown returns the result, with the status unknown, of a run of x that ended in err. partial has
+// what happened until then, or is nil.
+//
+// Such a run says nothing about the lock, with one exception. If it shows two holders, they may be
+// the cause of the error as well as its effect, so the run is kept as a suspect.
 func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executor.Result {
-	r := &executor.Result{Scenario: e.scenarioOf(x.probe), Outcome: &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()}}
-	if partial != nil && shows(partial, verdict.TwoHolders) {
-		r.Verdict.Symptoms, x.suspect = []verdict.Symptom{{Kind: verdict.TwoHolders, Undecided: true}}, r
+	r := &executor.Result{
+		Scenario: e.scenarioOf(x.probe),
+		Outcome:  &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()},
+	}
+	if partial != nil && workload.Shows(partial, verdict.TwoHolders) {
+		r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.TwoHolders, Undecided: true}}
+		x.suspect = r
 	}
 	return r
 }
@@ -168,7 +221,8 @@ func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executo
 // errFailFast ends a run with Config.FailFast.
 var errFailFast = errors.New("the run was stopped at its first violation")
 
-// review queues the runs that the findings so far need, and announces the findings that need no more.
+// review brings the findings up to date, queues the runs that they need, and announces the new
+// violations that need no more runs. It returns errFailFast if such a violation must end the run.
 func (e *engine) review() error {
 	if e.outdated {
 		var decisive []*failure
@@ -191,7 +245,9 @@ func (e *engine) review() error {
 	return nil
 }
 
-// examine has f repeated if necessary, and the simpler probes run next that are parts of its own.
+// examine queues the runs that the failure f needs before it is reported. Its probe is repeated if
+// necessary. If f is a bug, the simpler probes that are parts of its probe move to the front of the
+// queue, because f may shrink to one of them.
 func (e *engine) examine(f *failure) {
 	x := f.entry
 	if f.needsRepetition() {
@@ -209,9 +265,12 @@ func (e *engine) examine(f *failure) {
 	}
 }
 
-// isNews reports whether g is a new violation that no repetition can refute, and as small as it is likely to get: its parts have
-// run, and so have the probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run, since
-// it may know g by the ID of any of them.
+// isNews reports whether g should be announced now. It must be a violation that is not accepted, has
+// not been announced, and cannot be refuted by a repetition.
+//
+// It must also be as small as it is likely to get: its parts have run, and so have the simpler
+// probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run,
+// because the baseline may know g by the ID of any of them.
 func (e *engine) isNews(g *group) bool {
 	if !g.symptom.Violates() || g.accepted || !g.proven() {
 		return false
@@ -223,24 +282,25 @@ func (e *engine) isNews(g *group) bool {
 		if len(e.Accepted) > 0 {
 			return x.job != nil && x.simplerThan(g.entry)
 		}
-		if !x.pending() {
+		if !x.Pending() {
 			return false
 		}
-		ahead := x.lane < longLane && slices.Compare(x.order, g.entry.order) < 0
+		ahead := x.lane < workload.LongLane && slices.Compare(x.order, g.entry.order) < 0
 		return ahead && x.simplerThan(g.entry) || slices.Contains(e.parts[g.entry], x)
 	})
 }
 
-// runWhile runs the queue for as long as some entry meets a condition, which must imply that it has a job.
-func (e *engine) runWhile(ctx context.Context, busy func(*entry) bool) error {
-	e.enqueueNew()
-	e.progress() // Config.Found may depend on the size of the plan, and a probe may have failed already
+func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool) error {
+	e.Start()
+	// Report the size of the plan before the first review, because Config.Found may depend on it,
+	// and an adopted run may have failed already.
+	e.progress()
 	for {
 		if err := e.review(); err != nil {
 			return err
 		}
 		e.progress()
-		if !slices.ContainsFunc(e.entries, busy) {
+		if !slices.ContainsFunc(e.planned, busy) {
 			return nil
 		}
 		if err := e.queue.step(ctx); err != nil {
@@ -249,7 +309,12 @@ func (e *engine) runWhile(ctx context.Context, busy func(*entry) bool) error {
 	}
 }
 
-// runPlan runs the planned probes, until each is decided and each finding is confirmed.
-func (e *engine) runPlan(ctx context.Context) error {
-	return e.runWhile(ctx, func(x *entry) bool { return x.job != nil })
+func (e *engine) RunAll(ctx context.Context) error {
+	return e.RunWhile(ctx, func(x workload.Planned) bool { return x.(*entry).job != nil })
+}
+
+func (e *engine) RunInBudget(ctx context.Context) (more bool, err error) {
+	e.deadline = e.began.Add(e.Budget)
+	err = e.RunAll(ctx)
+	return err == nil && time.Now().Before(e.deadline), err
 }

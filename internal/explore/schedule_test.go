@@ -23,10 +23,10 @@ type staged struct {
 func showing(symptoms ...verdict.Symptom) staged { return staged{symptoms: symptoms} }
 
 // stage gives a probe the runs, each of which the engine must ask for, and no further one.
-func stage(t *testing.T, e *engine, runs []staged) {
+func stage(t *testing.T, e *engine, runs []staged) *Summary {
 	t.Helper()
 	x := e.add(script.Probe{Script: "A.acquire"})
-	e.enqueueNew()
+	e.Start()
 	for i, r := range runs {
 		if x.job == nil {
 			t.Fatalf("the probe ran %d times, want %d", i, len(runs))
@@ -39,7 +39,7 @@ func stage(t *testing.T, e *engine, runs []staged) {
 	if x.job != nil {
 		t.Fatalf("the probe runs more than %d times", len(runs))
 	}
-	e.summarize()
+	return e.summarize()
 }
 
 func TestRepetition(t *testing.T) {
@@ -73,15 +73,15 @@ func TestRepetition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := testEngine()
-			stage(t, e, c.runs)
+			s := stage(t, e, c.runs)
 			var found []string
-			for _, id := range baselineOf(&e.Summary) {
+			for _, id := range baselineOf(s) {
 				found = append(found, strings.TrimPrefix(id, "A.acquire/no-fault/"))
 			}
-			if got, why := e.Verdict(); got != c.want || strings.Join(found, " ") != c.found {
+			if got, why := s.Verdict(); got != c.want || strings.Join(found, " ") != c.found {
 				t.Errorf("verdict %s (%s), found %q", got, why, found)
 			}
-			if seen := strings.Join(e.Seen, "\n"); !strings.HasPrefix(seen, c.seen) || c.seen == "" && seen != "" {
+			if seen := strings.Join(s.Seen, "\n"); !strings.HasPrefix(seen, c.seen) || c.seen == "" && seen != "" {
 				t.Errorf("seen %q", seen)
 			}
 		})
@@ -91,8 +91,8 @@ func TestRepetition(t *testing.T) {
 func TestBaselineDoesNotHideATimeoutThatDidNotRecur(t *testing.T) {
 	e, fails := testEngine(), verdict.Symptom{Kind: verdict.CallFails}
 	e.Accepted = []string{"A.acquire/no-fault/call-fails"}
-	stage(t, e, []staged{showing(fails, verdict.Symptom{Kind: verdict.Stuck, Timing: true}), showing(fails), showing(fails)})
-	if got, _ := e.Verdict(); got != verdict.Unknown {
+	s := stage(t, e, []staged{showing(fails, verdict.Symptom{Kind: verdict.Stuck, Timing: true}), showing(fails), showing(fails)})
+	if got, _ := s.Verdict(); got != verdict.Unknown {
 		t.Errorf("verdict %s", got)
 	}
 }
@@ -102,7 +102,7 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
 	e.FailFast, e.Accepted = true, []string{"A.acquire/no-fault/two-holders"}
 	short, long := e.add(script.Probe{Script: "A.acquire"}), e.add(script.Probe{Script: "A.acquire+pass"})
-	e.enqueueNew()
+	e.Start()
 	finish := func(x *entry, s verdict.Symptom) error {
 		return errors.Join(e.record(x, e.resultOf(x.probe, s), nil), e.review())
 	}
@@ -127,8 +127,8 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		for err == nil && x.job != nil {
 			err = e.record(x, nil, faultinfo.UnsupportedError("no clock"))
 		}
-		e.summarize()
-		if got, _ := e.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {
+		s := e.summarize()
+		if got, _ := s.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {
 			t.Errorf("%v, verdict %s, not tested %v; want %s", err, got, e.NotTested, want)
 		}
 	}

@@ -1,30 +1,45 @@
 package explore
 
+// This file shrinks failures. Shrinking plays no probes of its own, because the plan already has the
+// simpler variants of each probe. It only looks for a simpler probe with the same failure.
+
 import (
 	"slices"
 
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A group is a failure, and the failures that shrink to it.
+// A group is a failure, together with the failures that shrink to it.
 type group struct {
+	// failure is the simplest of the members, which names the group.
 	*failure
-	members []*failure // beginning with the failure itself
-	// ids are the lines that a baseline needs to accept the group, and accepted reports that it has them all.
-	ids      []string
+	// members are all failures of the group, beginning with the simplest.
+	members []*failure
+	// ids are the lines that a baseline needs in order to accept the group.
+	ids []string
+	// accepted reports that the baseline has all of the ids.
 	accepted bool
 }
 
+// absorb adds the members and the IDs of other to g.
 func (g *group) absorb(other *group) {
-	g.members, g.ids = append(g.members, other.members...), append(g.ids, other.ids...)
+	g.members = append(g.members, other.members...)
+	g.ids = append(g.ids, other.ids...)
 }
 
-// shrink merges each group into the simplest one that it shrinks to, and returns those that remain. groups must
-// be sorted from the simplest on. A failure only ever shrinks to one with the same symptom and grade, and one that
-// the baseline lacks never to one that it has.
+// shrink merges each group into the simplest group that it shrinks to, and returns the groups that
+// remain. groups must be sorted from the simplest on. A failure shrinks only to one with the same
+// symptom and grade. A failure that the baseline lacks never shrinks to one that the baseline has,
+// nor the other way round.
 //
-// A run shrinks its failures twice. What remains by dropsTo has an ID, and what then remains by simplifiesTo is a
-// finding. So a guess that two failures have one cause shortens the report, but never widens a baseline.
+// Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
+// group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
+// groups in it. So a guess that two failures have the same cause shortens the report, but never
+// makes a baseline accept more.
 func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
 	for _, g := range groups {
 		i := slices.IndexFunc(remaining, func(to *group) bool {
@@ -39,8 +54,8 @@ func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining [
 	return remaining
 }
 
-// contains reports whether part is what remains of x without some of its calls, or without its fault, its reaction,
-// its continuation or its second fault.
+// contains reports whether part is what remains of the probe x without some of its calls, or without
+// its fault, its reaction, its continuation or its second fault.
 func (x *entry) contains(part *entry) bool {
 	p, q := x.probe, part.probe
 	switch {
@@ -48,49 +63,80 @@ func (x *entry) contains(part *entry) bool {
 		return len(part.calls) > 0 && x.calls.Contains(part.calls)
 	case !q.HasFault():
 		return p.Script == q.Script
-	case p.Then != "" && q.Then != "": // which fault is continued varies between runs
+	case p.Then != "" && q.Then != "":
+		// The faults are not compared, because it varies between runs which fault gets the continuations.
 		return p.Continuation().Contains(q.Continuation())
-	case p.Point != q.Point || p.Fault != q.Fault || isFollowUp(q):
+	case p.Point != q.Point || p.Fault != q.Fault || q.IsFollowUp():
 		return false
 	}
 	return q.Reaction == p.Reaction || q.Reaction == script.Stays
 }
 
 // isBug reports whether f is a violation that no declaration would allow.
-func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.undeclared() }
+func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.Undeclared() }
 
-// dropsTo reports whether to is f without the calls or the fault that it does not need, or at a simpler place.
+// dropsTo reports whether the group to shows the failure f in a simpler way: without calls or a
+// fault that f does not need, or with the same mechanism at a simpler place.
 func (f *failure) dropsTo(to *group) bool {
 	switch {
-	case f.mechanism == to.mechanism: // nothing but the fault tells the bugs of an application apart
-		return !f.isBug() || f.run().Scenario.Application == nil
-	case !f.isBug() || f.mechanism.call == lockCall:
+	case f.mechanism == to.mechanism:
+		return !f.isBug() || !namerOf(f.run()).Grouping().IDPerProbe
+	case !f.isBug() || f.mechanism.Call == workload.LockCall:
+		// The name of such a failure does not depend on its probe, so another name is another problem.
 		return false
 	case !f.entry.probe.HasFault():
-	case to.rare(): // the fault may be what makes a race certain
+	case to.rare():
+		// The simpler probe fails only now and then, and the fault of f may be what makes that race certain.
 		return false
-	case to.mechanism.trigger != noFault && to.mechanism.trigger != afterFault: // it blames something other than its calls
+	case to.mechanism.Trigger != workload.NoFault && to.mechanism.Trigger != workload.AfterFault:
+		// The simpler failure blames something other than its calls, so sharing those calls explains nothing.
 		return false
 	}
 	return slices.ContainsFunc(to.members, func(part *failure) bool {
-		// Harm to the lease after a script does not explain harm to the script's own.
+		// If the part did harm only to the next lease after its script, that does not explain harm
+		// to the script's own lease.
 		return f.entry.contains(part.entry) && (inReuse(f.run(), f.symptom) || !inReuse(part.run(), part.symptom))
 	})
 }
 
-// simplifiesTo reports whether to is f with a simpler fault or reaction in the same call, or with no fault and only
-// calls that f makes too. That includes the calls with which every probe tests the lock after its fault.
+// simplifiesTo reports whether the bug f probably has the same cause as the simpler group to. That
+// is so if to has a simpler fault or reaction in the same call, or if it has no fault and makes only
+// calls that f makes too. The workload's Grouping has the last word on the details.
 func (f *failure) simplifiesTo(to *group) bool {
+	rules := namerOf(f.run()).Grouping()
 	switch {
 	case !f.isBug():
 		return false
-	case f.rare() || isFollowUp(f.entry.probe): // it does not tell which call is to blame
+	case f.rare() || f.entry.probe.IsFollowUp():
+		// Such a failure does not tell which call is to blame, so it joins any finding with its symptom.
 		return true
-	case f.mechanism.call == taskCall:
-		return to.mechanism.trigger == noFault || to.mechanism == f.mechanism
-	case to.mechanism.trigger == noFault:
+	case rules.ByMechanismAlone:
+		return rules.SameCause(f.mechanism, to.mechanism)
+	case to.mechanism.Trigger == workload.NoFault:
 		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
-		return to.entry.lane != aloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
+		return to.entry.lane != workload.AloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
 	}
-	return f.mechanism.sameCall(to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
+	return rules.SameCause(f.mechanism, to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
+}
+
+// featuresOf returns the unusual calls that may have led to the symptom s of r, in the terms of
+// script.Sequence.Features. Besides those of the script, any fault counts as a crash, which is the
+// simplest of faults. A wait that was given up before the symptom counts as a cancellation, because
+// a probe may cancel a wait that its script does not.
+func featuresOf(r *executor.Result, s verdict.Symptom) []string {
+	p := r.Scenario.Probe
+	features := p.Calls().Features()
+	if p.HasFault() {
+		features = append(features, script.VerbCrash)
+	}
+	if slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpGiveUp && e.Time() < s.At }) {
+		features = append(features, script.VerbCancel)
+	}
+	return features
+}
+
+// inReuse reports whether the symptom s of r came after the last release of the script, when a client
+// took the lock again.
+func inReuse(r *executor.Result, s verdict.Symptom) bool {
+	return workload.StepAt(r, s.At).Step == script.StepReuse
 }

@@ -12,104 +12,52 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Summary is the result of probing one lock on one backend.
+// Summary is the result of probing one subject on one backend.
 type Summary struct {
 	// Scenario has the subject, the backend and the lease settings. Its Probe is nil.
 	Scenario scenario.Scenario
-	// Library is the subject's own description, and Server the name and version of the server.
-	Library, Server string
-	Profile         history.Profile
+	// Library is the name of the subject, or a program's own description of itself.
+	Library string
+	// Server is the name and version of the server.
+	Server string
+	// Profile is what was measured about the subject.
+	Profile history.Profile
 	// Calls are the victim's requests without faults, in the order of the scripts.
-	Calls []Call
-	// Probes has one run of each probe, in a fixed order. Each has Scenario.Probe and Outcome. For a
-	// probe that was repeated, it is the run that decided the status. Any other runs that findings show follow.
+	Calls []workload.Call
+	// Probes has one run of each probe, in the order of the plan. For a probe that was repeated, it is
+	// the run that decided the probe's status. Any other runs that findings show come last. Each run
+	// has a Scenario.Probe and an Outcome.
 	Probes []*executor.Result
 	// Findings are ordered with violations first.
 	Findings []finding.Finding
 	// Coverage says how deep the probes went.
-	Coverage Coverage
+	Coverage workload.Coverage
 	// Seen has a line for each kind of harm that was seen, but that no violation among Findings shows.
 	Seen []string
 	// NotTested lists what could not be probed.
-	NotTested []NotTested
-	// Notes are remarks on the measurement, such as request counts that vary.
+	NotTested []workload.NotTested
+	// Notes are remarks for the user, such as that the clients could not share a process.
 	Notes []string
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
 	Incomplete string
 	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
-	Planned     int
+	Planned int
+	// Interrupted reports that the context of Run ended before the run did.
 	Interrupted bool
-	Wall        time.Duration
+	// Wall is how long the run took.
+	Wall time.Duration
 }
 
-// Call lists the requests of one step of a script.
-type Call struct {
-	Step string `json:"step"`
-	// Ops has the operation of each request; Ops[i] is the request with Point.Index i+1.
-	Ops  []string `json:"ops"`
-	step script.Step
-}
-
-// Coverage is the bounds up to which a run was exhaustive.
-type Coverage struct {
-	// All scripts of up to Depth calls were run, and up to Reach calls one for each call in each state.
-	Depth int `json:"depth"`
-	Reach int `json:"reach"`
-	// Every fault was injected at Requests requests, and at Second more that followed a fault.
-	Requests int `json:"requests"`
-	Second   int `json:"second_requests"`
-	// Files reports that the requests are file calls. Those that change nothing got only the faults of hitsPassiveCalls.
-	Files bool `json:"files,omitempty"`
-	// All sequences of up to Continued calls followed each situation that a fault left, or else every fault.
-	Continued           int  `json:"continued"`
-	EveryFaultContinued bool `json:"every_fault_continued,omitempty"`
-	// Partial reports that probes were left out, so that none of this is claimed.
-	Partial bool `json:"partial,omitempty"`
-}
-
-// String describes c in one sentence. It is empty if nothing is claimed.
-func (c Coverage) String() string {
-	if c.Partial || c.Depth == 0 {
-		return ""
-	}
-	text := fmt.Sprintf("all scripts of up to %d calls", c.Depth)
-	if c.Reach > c.Depth {
-		text += fmt.Sprintf(", and each call in each state up to %d", c.Reach)
-	}
-	text += "; every fault"
-	if c.Requests > 0 {
-		text += " at " + humanize.Counted(c.Requests, "request")
-	}
-	if c.EveryFaultContinued {
-		text += fmt.Sprintf(", then %d calls", c.Continued)
-	} else if c.Continued > 0 {
-		text += fmt.Sprintf(", then %d calls from each outcome", c.Continued)
-	}
-	if c.Second > 0 {
-		text += fmt.Sprintf("; a second fault at %d more", c.Second)
-	}
-	if c.Files {
-		text += "; but only a delay, an error and a pause at file calls that change nothing"
-	}
-	return text
-}
-
-// The grades.
+// The grades of findings, from the gravest on. Package verdict defines them.
 const (
 	Violation  = verdict.GradeViolation
 	Warning    = verdict.GradeWarning
 	Limitation = verdict.GradeLimitation
 )
-
-// NotTested is a fault or script that was left out.
-type NotTested struct {
-	What string `json:"what"`
-	// Why gives the reason and, if there is one, the remedy.
-	Why string `json:"why"`
-}
 
 // Count returns the number of probes with the given status.
 func (s *Summary) Count(status executor.ProbeStatus) int {
@@ -122,8 +70,8 @@ func (s *Summary) Count(status executor.ProbeStatus) int {
 	return n
 }
 
-// Verdict returns Violation if a finding fails. Otherwise it returns
-// OK, or Unknown with the reason if too little was tested.
+// Verdict returns Violation if a finding fails. Otherwise it returns OK, or Unknown with the reason
+// if too little was tested to say that.
 func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	switch {
 	case slices.ContainsFunc(s.Findings, finding.Finding.Fails):
@@ -136,9 +84,12 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		return verdict.Unknown, "a finding is unconfirmed"
 	}
 	if undecided := s.Undecided(); len(undecided) > 0 {
-		r, count := undecided[0], humanize.Counted(s.Count(executor.ProbeUnknown), "probe")
+		r := undecided[0]
+		count := humanize.Counted(s.Count(executor.ProbeUnknown), "probe")
 		return verdict.Unknown, fmt.Sprintf("%s undecided; %s: %s", count, r.Scenario.Probe.Name(), r.Outcome.Reason)
 	}
+	// Some fault must have fired at every point. A probe with a second fault counts as having
+	// reached its point, because its parent has, and its own status may refer to the second fault.
 	reached := map[script.Point]bool{}
 	for _, r := range s.Probes {
 		p := r.Scenario.Probe
@@ -146,7 +97,8 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	}
 	for _, r := range s.Probes {
 		if p := r.Scenario.Probe.Point; !reached[p] && !mayBePoll(r) {
-			return verdict.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs", p.Index, p.Step)
+			return verdict.Unknown, fmt.Sprintf("no fault reached request %d of the step %s; the lock's requests vary between runs",
+				p.Index, p.Step)
 		}
 	}
 	if len(s.Probes) == 0 {
@@ -162,14 +114,16 @@ func (s *Summary) Undecided() []*executor.Result {
 	})
 }
 
-// doubtsOnlyWarnings reports whether an unknown probe has a warning at worst, which would not fail the run either.
+// doubtsOnlyWarnings reports whether the unknown verdict v would be a warning at worst if it were
+// decided. A warning would not fail the run either.
 func doubtsOnlyWarnings(v verdict.Verdict) bool {
 	graver := func(s verdict.Symptom) bool { return s.Grade == verdict.GradeViolation }
 	return v.Vacuous == "" && len(v.Symptoms) > 0 && !slices.ContainsFunc(v.Symptoms, graver)
 }
 
-// mayBePoll reports whether a probe may have missed its request because it repeats an earlier one and was
-// not needed. Opaque writes all look alike, so that holds for them only in a step that repeats.
+// mayBePoll reports whether the fault of r may have missed its request only because that request
+// repeats an earlier one, and was not needed this time. The requests of an unknown protocol all look
+// alike, so they are taken for repetitions only in a step that polls or renews.
 func mayBePoll(r *executor.Result) bool {
 	p := r.Scenario.Probe
 	opaque := slices.ContainsFunc(r.Requests, func(q wire.Request) bool { return q.Opaque && !q.Background })

@@ -7,6 +7,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
 func idle() float64 { return 0 }
@@ -20,13 +21,13 @@ func TestWindowFollowsTheLoad(t *testing.T) {
 		result *executor.Result
 		want   int
 	}{
-		"calm":                  {result(executor.ProbeOK, 0), maxWorkers},
-		"stalled, but decided":  {result(executor.ProbeOK, time.Second), workersPerCPU},
-		"undecided for a bug":   {result(executor.ProbeUnknown, 0), workersPerCPU},
+		"calm":                  {result(executor.ProbeOK, 0), workload.MaxWorkers},
+		"stalled, but decided":  {result(executor.ProbeOK, time.Second), workload.WorkersPerCPU},
+		"undecided for a bug":   {result(executor.ProbeUnknown, 0), workload.WorkersPerCPU},
 		"undecided for a stall": {result(executor.ProbeUnknown, time.Second), 2},
 	} {
 		w := newWindow(1, idle)
-		for range 2 * maxWorkers {
+		for range 2 * workload.MaxWorkers {
 			w.enter()
 			w.leave(c.result)
 		}
@@ -41,8 +42,8 @@ func TestWindowShrinksWhileRequestsQueueUp(t *testing.T) {
 	for _, c := range []struct {
 		latency time.Duration
 		want    int
-	}{{50 * time.Millisecond, maxWorkers}, {61 * time.Millisecond, 2}, {60 * time.Millisecond, maxWorkers}} {
-		for range 4 * maxWorkers {
+	}{{50 * time.Millisecond, workload.MaxWorkers}, {61 * time.Millisecond, 2}, {60 * time.Millisecond, workload.MaxWorkers}} {
+		for range 4 * workload.MaxWorkers {
 			w.enter()
 			w.leave(&executor.Result{
 				Params: history.Params{RequestTimeout: 160 * time.Millisecond}, Outcome: &executor.Outcome{Status: executor.ProbeOK},
@@ -59,7 +60,7 @@ func TestWindowLeavesTheCPUsTimeToSpare(t *testing.T) {
 	for _, c := range []struct {
 		others, perProbe float64
 		least, most      int
-	}{{0, 0.02, 38, 41}, {0.4, 0.02, 18, 21}, {1, 0.02, workersPerCPU, workersPerCPU}} {
+	}{{0, 0.02, 38, 41}, {0.4, 0.02, 18, 21}, {1, 0.02, workload.WorkersPerCPU, workload.WorkersPerCPU}} {
 		var w window
 		w = newWindow(1, func() float64 { return c.others + c.perProbe*w.size })
 		for range 1000 {

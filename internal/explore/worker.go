@@ -13,36 +13,46 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// A Worker plays the probes of a [Run] in another process, on servers of its own, and as many at a time as its host can take.
-// A job says only which calls and faults to play: the programs and the backend are those that were passed to Add.
+// A Worker plays probes for a [Run] in another process. It starts servers of its own, and plays as
+// many probes at a time as its host can take.
+//
+// A job says only which calls and faults to play. The programs and the backend are always those that
+// were passed to Add, so whoever sends a job cannot choose a command.
 type Worker struct {
-	// labs and bases are keyed by the name of the subject.
-	labs  map[string]labs
+	// players has the player of each subject, by the subject's name.
+	players map[string]player
+	// bases has the scenario that all probes of a subject share, by the subject's name.
 	bases map[string]scenario.Scenario
 
-	mu    sync.Mutex
-	host  host
-	ended sync.Cond // a job has ended
+	// mu guards host.
+	mu   sync.Mutex
+	host host
+	// ended is signaled when a job has ended, so that the waiting jobs look for room again.
+	ended sync.Cond
 }
 
 // NewWorker returns a Worker without subjects. The caller must call Close.
 func NewWorker() *Worker {
-	w := &Worker{labs: map[string]labs{}, bases: map[string]scenario.Scenario{}, host: newHost()}
+	w := &Worker{players: map[string]player{}, bases: map[string]scenario.Scenario{}, host: newHost()}
 	w.ended.L = &w.mu
 	return w
 }
 
-// Add lets w play the probes of a Run with the same arguments. It fails if the server does not start on this host, where
-// every probe would then fail. It must not be called after Play.
+// Add lets w play the probes of a Run that has the same arguments. It fails if the server does not
+// start on this host, because every probe would then fail. It must not be called after Play.
 func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) error {
 	s = baseScenario(subject, s)
-	w.labs[subject.Name], w.bases[subject.Name] = newLabs(subject, s.Backend, backends), s
+	p := newPlayer(subject, s, backends)
+	w.players[subject.Name] = p
+	w.bases[subject.Name] = s
 	if scenario.Simulated(s.Backend) {
 		return nil
 	}
-	subject.RealServer = subject.RealServer || subject.Application != nil
+	// Start and stop the kind of server that the probes will need.
+	subject.RealServer = subject.RealServer || p.Isolated()
 	s.Probe = &script.Probe{Script: script.Once}
 	server, err := world.OpenServer(ctx, subject, s, backends)
 	if err != nil {
@@ -51,26 +61,27 @@ func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.S
 	return server.Close()
 }
 
-// Play waits until the host has room for a job of [Remote.Do], calls started, and plays it. An error of the probe is part of
-// the result, so Play fails only if the job is invalid or ctx ends. It is safe for concurrent use.
+// Play waits until the host has room for job, which comes from [Remote.Do]. It then calls started,
+// plays the job, and returns the encoded result. An error of the probe is part of that result, so
+// Play fails only if the job is invalid or ctx ends. It is safe for concurrent use.
 func (w *Worker) Play(ctx context.Context, job []byte, started func()) ([]byte, error) {
-	var a assignment
+	var a workload.Assignment
 	if err := json.Unmarshal(job, &a); err != nil {
 		return nil, fmt.Errorf("decode a probe: %w", err)
 	}
-	l, known := w.labs[a.Subject]
+	p, known := w.players[a.Subject]
 	if !known {
 		return nil, fmt.Errorf("a probe is for %q, which is not the subject of this worker", a.Subject)
 	}
-	if a.Lane < 0 || a.Lane >= lanes {
+	if a.Lane < 0 || a.Lane >= workload.Lanes {
 		return nil, fmt.Errorf("a probe has the unknown lane %d", a.Lane)
 	}
 	s := w.bases[a.Subject]
 	s.Probe = &a.Probe
-	w.enter(l, s, a)
+	w.enter(p, s, a)
 	started()
 	var r report
-	r.result, r.err = l.play(ctx, s, a)
+	r.result, r.err = p.play(ctx, s, a)
 	r.overloaded = w.leave(a, r.result)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -78,21 +89,22 @@ func (w *Worker) Play(ctx context.Context, job []byte, started func()) ([]byte, 
 	return r.encode()
 }
 
-// enter waits until the host admits a. An idle host admits any job.
-func (w *Worker) enter(l labs, s scenario.Scenario, a assignment) {
+// enter waits until the host admits the assignment a, whose scenario is s, and counts it as running.
+// The wait ends, because an idle host admits any job.
+func (w *Worker) enter(p player, s scenario.Scenario, a workload.Assignment) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if l.replicas != nil {
-		w.host.window.startAt(l.workers(s, a.Placement))
+	if p.Isolated() {
+		w.host.window.startAt(p.workers(s, a.Placement))
 	}
-	for !w.host.window.hasRoom() || !w.host.admits(a, l.limit(s, a)) {
+	for !w.host.window.hasRoom() || !w.host.admits(a, p.limit(s, a)) {
 		w.ended.Wait()
 	}
 	w.host.enter(a.Lane)
 }
 
 // leave ends a job, and reports whether it ran during an overload.
-func (w *Worker) leave(a assignment, r *executor.Result) (overloaded bool) {
+func (w *Worker) leave(a workload.Assignment, r *executor.Result) (overloaded bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	overloaded = w.host.window.overloaded()
@@ -103,8 +115,8 @@ func (w *Worker) leave(a assignment, r *executor.Result) (overloaded bool) {
 
 // Close stops the clients and servers. No Play may be in progress.
 func (w *Worker) Close() (err error) {
-	for _, l := range w.labs {
-		err = errors.Join(err, l.close())
+	for _, p := range w.players {
+		err = errors.Join(err, p.Close())
 	}
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -182,11 +183,11 @@ func probeSummary() *explore.Summary {
 	}
 	s := &explore.Summary{
 		Scenario: late.Scenario, Library: "mylock 1.0", Server: "Redis 7.0", Planned: 8, Wall: 12 * time.Second,
-		Coverage: explore.Coverage{Depth: 3, Reach: 3, Requests: 4, Continued: 2, EveryFaultContinued: true},
+		Coverage: workload.Coverage{Depth: 3, Reach: 3, Requests: 4, Continued: 2, EveryFaultContinued: true},
 		Profile: history.Profile{
 			Lease: scenario.Duration(time.Second), Takeover: scenario.Duration(millis(1060)), PollEvery: scenario.Duration(millis(100)), HandOff: scenario.Duration(millis(50)),
 		},
-		Calls:  []explore.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
+		Calls:  []workload.Call{{Step: "acquire", Ops: []string{"SETNX", "PEXPIRE"}}, {Step: "hold"}, {Step: "release", Ops: []string{"GET", "DEL"}}},
 		Probes: []*executor.Result{plain.done(), stopped, longer, stuck, missed.done(), paused, dropped, late},
 		Findings: []finding.Finding{
 			found("release/late/two-holders", "A late release removes the next holder's lock", late),
@@ -195,7 +196,7 @@ func probeSummary() *explore.Summary {
 			found("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
 			found("hold/stale-holder", "A holder outlives its lease", paused),
 		},
-		NotTested: []explore.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
+		NotTested: []workload.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
 		Seen:      []string{"two holders in 1 probe, which is a limitation of this lock"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}

@@ -17,18 +17,19 @@ import (
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // probeData has what probes measured.
 type probeData struct {
-	Library  string           `json:"library,omitempty"`
-	Bounds   explore.Coverage `json:"bounds,omitzero"`
-	Contract history.Contract `json:"contract"`
-	Profile  history.Profile  `json:"profile"`
-	Calls    []explore.Call   `json:"calls,omitempty"`
-	Planned  int              `json:"planned"`
-	Probes   []probeStatus    `json:"probes"`
+	Library  string            `json:"library,omitempty"`
+	Bounds   workload.Coverage `json:"bounds,omitzero"`
+	Contract history.Contract  `json:"contract"`
+	Profile  history.Profile   `json:"profile"`
+	Calls    []workload.Call   `json:"calls,omitempty"`
+	Planned  int               `json:"planned"`
+	Probes   []probeStatus     `json:"probes"`
 }
 
 type probeStatus struct {
@@ -152,9 +153,9 @@ func probesOutcome(s *explore.Summary, findings []entry) string {
 }
 
 // unsent names the request that follows the faulted one in a run without faults, if the lock got stuck without it.
-func unsent(calls []explore.Call, f finding.Finding) string {
+func unsent(calls []workload.Call, f finding.Finding) string {
 	point, requests := f.Run.Scenario.Probe.Point, f.Run.Requests
-	call := slices.IndexFunc(calls, func(c explore.Call) bool { return c.Step == point.Step && point.Index < len(c.Ops) })
+	call := slices.IndexFunc(calls, func(c workload.Call) bool { return c.Step == point.Step && point.Index < len(c.Ops) })
 	hit := slices.IndexFunc(requests, func(q wire.Request) bool { return q.Fault != "" && !q.Opaque })
 	if f.Symptom.Kind != verdict.Stuck || call < 0 || hit < 0 {
 		return ""
@@ -184,7 +185,7 @@ func probesHash(s *explore.Summary) string {
 }
 
 // requestTables lists the requests of the first few calls that differ, and in detail those of all.
-func requestTables(calls []explore.Call) []table {
+func requestTables(calls []workload.Call) []table {
 	const title, few = "requests without faults", 4
 	brief, all, seen := table{Title: title, brief: true}, table{Title: title, detail: true}, map[string]bool{"": true}
 	for _, c := range calls {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/workload"
 )
 
 // rowsDir has a JSON file for each row, and a text file with the stories of its violations.
@@ -60,16 +60,16 @@ type stamp struct {
 // A probeResult has the fields of locksim probe --json that the scorecard keeps, and counts of the rest.
 type probeResult struct {
 	stamp
-	Library   string              `json:"library,omitempty"`
-	Server    string              `json:"server"`
-	Verdict   string              `json:"verdict"`
-	Message   string              `json:"message"`
-	TTL       time.Duration       `json:"ttl_ns"`
-	Seconds   float64             `json:"wall_seconds"`
-	Planned   int                 `json:"planned"`
-	Covered   string              `json:"covered,omitempty"`
-	Findings  []finding           `json:"findings"`
-	NotTested []explore.NotTested `json:"not_tested,omitempty"`
+	Library   string               `json:"library,omitempty"`
+	Server    string               `json:"server"`
+	Verdict   string               `json:"verdict"`
+	Message   string               `json:"message"`
+	TTL       time.Duration        `json:"ttl_ns"`
+	Seconds   float64              `json:"wall_seconds"`
+	Planned   int                  `json:"planned"`
+	Covered   string               `json:"covered,omitempty"`
+	Findings  []finding            `json:"findings"`
+	NotTested []workload.NotTested `json:"not_tested,omitempty"`
 	// Statuses is the number of probes with each status.
 	Statuses map[string]int `json:"statuses"`
 }

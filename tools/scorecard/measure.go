@@ -15,8 +15,8 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/servers"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -108,8 +108,8 @@ func (w *workspace) probe(ctx context.Context, l lock) (*probeResult, error) {
 func parseProbe(text []byte) (*probeResult, error) {
 	var run struct {
 		probeResult
-		Coverage  explore.Coverage `json:"bounds"`
-		NotTested []string         `json:"not_tested"`
+		Coverage  workload.Coverage `json:"bounds"`
+		NotTested []string          `json:"not_tested"`
 		Findings  []struct {
 			finding
 			Grade verdict.Grade `json:"grade"`
@@ -130,7 +130,7 @@ func parseProbe(text []byte) (*probeResult, error) {
 	}
 	for _, text := range run.NotTested {
 		what, why, _ := strings.Cut(text, ": ")
-		run.probeResult.NotTested = append(run.probeResult.NotTested, explore.NotTested{What: what, Why: why})
+		run.probeResult.NotTested = append(run.probeResult.NotTested, workload.NotTested{What: what, Why: why})
 	}
 	for _, f := range run.Findings {
 		f.Probe, f.Warning, f.Limitation = strings.TrimPrefix(f.Run, "probe "), f.Grade == verdict.GradeWarning, f.Grade == verdict.GradeLimitation

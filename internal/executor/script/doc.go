@@ -1,5 +1,5 @@
-// Package script describes probes as data, and generates most of them. It runs nothing: package
-// explore chooses the probes, and package library plays them.
+// Package script describes probes as data, and generates most of them. It runs nothing: a
+// workload, such as package library, chooses the probes and plays them.
 //
 // A [Probe] consists of these parts:
 //

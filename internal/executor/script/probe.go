@@ -68,6 +68,10 @@ func (p Probe) HasFault() bool { return p.Fault.Effect != "" }
 // HasSecond reports whether p has a second fault.
 func (p Probe) HasSecond() bool { return p.Second.Fault.Effect != "" }
 
+// IsFollowUp reports whether p has a continuation or a second fault. Such a probe is planned from the
+// result of the same probe without them.
+func (p Probe) IsFollowUp() bool { return p.Then != "" || p.HasSecond() }
+
 // Name returns a name that is unique among the probes of a lock. It joins the step, the index of
 // the request, the fault and the reaction, as in "release/3/delay-request/leaves", followed by any
 // continuation or second fault. A probe without a fault has the name of its script.

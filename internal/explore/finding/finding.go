@@ -1,5 +1,7 @@
-// Package finding defines what a test reports: a rule that a lock broke, and the run that shows it. Random runs,
-// probes, replays and checks of recorded histories all end in findings, which package report renders.
+// Package finding defines what a test reports: a rule that a lock broke, and the run that shows it.
+// Random runs, probes, replays and checks of recorded histories all end in findings, which package
+// report renders. Package explore makes the findings of probes, and [OfRun] makes the finding of any
+// other run. Begin reading at [Finding].
 package finding
 
 import (
@@ -12,30 +14,44 @@ import (
 
 // A Finding is one way in which a lock went wrong.
 type Finding struct {
-	// ID identifies the finding in a baseline, and Also lists the IDs of other failures that are taken for the same
-	// cause. Kind is the part of ID that bugs of the same sort have in common. Only a run of many probes sets them.
-	ID, Kind string
-	Also     []string
-	// Title describes the finding in one line. Advice, if set, says what to do about it.
-	Title, Advice string
-	Grade         verdict.Grade
+	// ID identifies the finding in a baseline, which is a file that lists known findings. Only a run of
+	// many probes sets ID, Kind and Also.
+	ID string
+	// Kind is the beginning of ID, which bugs of the same sort have in common, such as
+	// "release/late/two-holders".
+	Kind string
+	// Also lists the IDs of other failures that are taken to have the same cause.
+	Also []string
+	// Title describes the finding in one line.
+	Title string
+	// Advice, if set, says what to do about the finding.
+	Advice string
+	// Grade says whether the finding is a violation, a warning or a limitation.
+	Grade verdict.Grade
 
-	// Run is the run that shows the finding most clearly. Symptom is what the checker found in it: the rule, the
-	// time, and the events of Run.History that it cites.
-	Run     *executor.Result
+	// Run is the run that shows the finding most clearly.
+	Run *executor.Result
+	// Symptom is what the checker found in Run: the rule, the time, and the events of Run.History that
+	// it cites.
 	Symptom verdict.Symptom
-	// Accompanying lists milder symptoms that showed only beside this one.
+	// Accompanying lists milder symptoms that showed only together with Symptom.
 	Accompanying []verdict.SymptomKind
-	// Probes are all probes that showed the finding, beginning with Run. It is empty for a random run.
+	// Probes has a run of each selected probe that showed the finding, the simplest first. It is empty
+	// for a random run.
 	Probes []*executor.Result
 
-	// Run's scenario was run Runs times, and showed the symptom in Shown of them.
-	Shown, Runs int
-	// Earlier, if the symptom did not recur in new processes, names the probes that the process had served before.
+	// Runs is how often the scenario of Run was played, counted from Run on.
+	Runs int
+	// Shown is how many of those runs showed the symptom.
+	Shown int
+	// Earlier is set if the symptom did not recur in new processes. It names the probes that the
+	// victim's process had served before Run, on whose leftovers the symptom may depend.
 	Earlier []string
-	// Skipped is the number of probes that were not run because they contain the script of Run.
+	// Skipped is the number of probes that were not run because they contain the script of Run, and so
+	// would only have failed in the same way.
 	Skipped int
-	// Unconfirmed reports that testing ended before Run could be repeated, or that the checker could not decide it.
+	// Unconfirmed reports that testing ended before Run could be repeated, or that the checker could not
+	// decide the symptom.
 	Unconfirmed bool
 	// Accepted reports that the baseline lists all of the finding's IDs.
 	Accepted bool
@@ -46,16 +62,17 @@ func (f Finding) Fails() bool {
 	return f.Grade == verdict.GradeViolation && !f.Accepted && !f.Unconfirmed
 }
 
-// IDs returns ID and Also, which a baseline needs to accept the finding.
+// IDs returns ID and Also. A baseline must list all of them to accept the finding.
 func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
-// Cited returns the indexes of the events that the checker cites, in order, without any that the history lacks.
+// Cited returns the indexes in Run.History of the events that the checker cites, in ascending order.
+// It leaves out any index that the history does not have.
 func (f Finding) Cited() []int {
 	cited := slices.Compact(slices.Sorted(slices.Values(f.Symptom.Events)))
 	return slices.DeleteFunc(cited, func(i int) bool { return i < 0 || i >= len(f.Run.History) })
 }
 
-// Clients returns the clients of the cited events, in order.
+// Clients returns the distinct clients of the cited events, in ascending order.
 func (f Finding) Clients() (clients []int) {
 	for _, i := range f.Cited() {
 		if c := f.Run.History[i].Client; c >= 0 {
@@ -66,7 +83,7 @@ func (f Finding) Clients() (clients []int) {
 	return slices.Compact(clients)
 }
 
-// Interval returns the shortest time that includes the symptom and the cited events.
+// Interval returns the shortest stretch of the run that includes the symptom and the cited events.
 func (f Finding) Interval() (from, to time.Duration) {
 	from, to = f.Symptom.At, f.Symptom.At
 	for _, i := range f.Cited() {
@@ -76,18 +93,27 @@ func (f Finding) Interval() (from, to time.Duration) {
 	return from, to
 }
 
-// OfRun returns the finding of a random run that did not pass: the property that decides its verdict, accompanied by
-// the others that it violates. The finding is unconfirmed if the checker could not decide that property.
+// OfRun returns the finding of a random run that did not pass. Its symptom is the property that
+// decides the verdict, and any other violated properties accompany it. The finding is unconfirmed if
+// the checker could not decide that property. ok is false if no property is violated or undecided.
 func OfRun(r *executor.Result) (f Finding, ok bool) {
 	p, ok := verdict.Decisive(r.Verdict.Properties, r.Verdict.Verdict)
 	undecided := p.Verdict == verdict.Unknown
 	if !ok || p.Verdict != verdict.Violation && !undecided {
 		return Finding{}, false
 	}
-	f = Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Unconfirmed: undecided, Symptom: verdict.Symptom{
-		Kind: verdict.SymptomKind(p.Name), Property: p.Name, Detail: p.Detail, Lock: p.Lock, Undecided: undecided,
-		At: time.Duration(p.At), Size: time.Duration(p.Size), Count: p.Count, Events: p.Events,
-	}}
+	f = Finding{Title: p.Name, Run: r, Shown: 1, Runs: 1, Unconfirmed: undecided}
+	f.Symptom = verdict.Symptom{
+		Kind:      verdict.SymptomKind(p.Name),
+		Property:  p.Name,
+		Detail:    p.Detail,
+		Lock:      p.Lock,
+		Undecided: undecided,
+		At:        time.Duration(p.At),
+		Size:      time.Duration(p.Size),
+		Count:     p.Count,
+		Events:    p.Events,
+	}
 	if r.Cause != "" && p.Name == verdict.MutualExclusion {
 		f.Title += ": " + r.Cause
 	}

@@ -51,20 +51,32 @@ func (c FailoverConfig) validateApplication() error {
 	)
 }
 
+// applicationFuncs returns the functions with which the application's workload plays a probe and
+// measures a crash.
+func (c FailoverConfig) applicationFuncs(ctx context.Context, l *replica.Limiter) (replica.PlayFunc, replica.CrashFunc) {
+	play := leader.Play
+	measureCrash := leader.MeasureCrash
+	if (tasks.Workload{}).Takes(c.Subject) {
+		play = tasks.Play
+		measureCrash = tasks.MeasureCrash
+	}
+	return func(s scenario.Scenario) (*executor.Result, error) {
+		return play(ctx, c.Subject.Application, s, c.Backends, l)
+	}, measureCrash
+}
+
 // applicationFailover measures an application, and adds a cell for each kind of failure. Each trial
 // is a probe that makes one replica fail while it is working. The trials differ in their seeds,
 // which decide the exact moment of the failure.
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
 	limiter := &replica.Limiter{Busy: explore.BusyHost()}
-	play := func(s scenario.Scenario) (*executor.Result, error) {
-		return explore.PlayApplication(ctx, c.Subject.Application, s, c.Backends, limiter)
-	}
+	play, measureCrash := c.applicationFuncs(ctx, limiter)
 	s := c.scenario(script.Roles)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	s = s.ForProbes()
 	c.progress("measuring the application")
 	// Run the application without a fault and with a crash, to learn its timing (the profile).
-	calm, crash, err := explore.MeasureApplication(ctx, play, s, false)
+	calm, crash, err := replica.Measure(ctx, play, s, false, measureCrash)
 	if err != nil {
 		return err
 	}

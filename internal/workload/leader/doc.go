@@ -17,4 +17,10 @@
 //	lease.go    which requests renew or release the lock
 //	exits.go    whether a replica has failed only because the lock was held
 //	turns.go    whether the replicas take turns, and so have no leader
+//
+// These files connect the package to package explore. Only they may read verdicts.
+//
+//	workload.go  the workload.Workload
+//	plan.go      measures the application, and chooses its probes
+//	name.go      the mechanisms, titles and advice of findings
 package leader

@@ -22,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -135,7 +136,7 @@ func TestLeaseEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		apptest.CheckKinds(t, s, c.want)
-		if got := slices.ContainsFunc(s.NotTested, func(n explore.NotTested) bool { return strings.Contains(n.Why, "--ttl") }); got != c.untested {
+		if got := slices.ContainsFunc(s.NotTested, func(n workload.NotTested) bool { return strings.Contains(n.Why, "--ttl") }); got != c.untested {
 			t.Errorf("not tested: %v", s.NotTested)
 		}
 		if r := s.Probes[0]; !c.untested && (r.Params.TTL != apptest.Lease || r.Scenario.Application.TTL != a.TTL) {

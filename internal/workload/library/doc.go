@@ -1,7 +1,10 @@
-// Package library plays one probe of a lock library, in the simulator or against a real server. It
-// makes the clients' calls and injects the faults, but judges nothing: package linearizability later
-// finds in the history whatever the probe has provoked. Package script describes the probes, package
-// explore chooses them, and package timing has the lengths of their waits.
+// Package library is the workload for a lock library, in the simulator or against a real server. It
+// measures the lock, plans its probes, plays them, and names their failures. Package script
+// describes the probes, package explore schedules them, and package timing has the lengths of their
+// waits.
+//
+// Playing a probe means making the clients' calls and injecting the faults. That code judges
+// nothing: package linearizability later finds in the history whatever the probe has provoked.
 //
 // A probe has three clients, each with a role:
 //
@@ -28,6 +31,8 @@
 //   - A loss signal is a library's way to tell a holder that it has lost its lease.
 //   - A period is how long the lock may stay with a holder that has gone.
 //
-// Begin reading at Play in play.go, and at the type player. The scripts are in sequence.go and
-// scripts.go, the reactions in reactions.go, and the recovery in recovery.go.
+// To see how one probe is played, begin at Play in play.go, and at the type player. The scripts are
+// in sequence.go and scripts.go, the reactions in reactions.go, and the recovery in recovery.go. To
+// see which probes there are, begin at plan.go. The names of failures are in name.go, and
+// workload.go connects the package to package explore.
 package library

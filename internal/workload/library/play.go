@@ -107,8 +107,8 @@ func (p *player) play() {
 	p.release(p.all...)
 }
 
-// noteSituation records the state in which the fault has left the victim and the contender. Package
-// explore generates continuations from that state, for later probes. Nothing is recorded if the
+// noteSituation records the state in which the fault has left the victim and the contender. The
+// planner generates continuations from that state, for later probes. Nothing is recorded if the
 // victim has crashed, because its new process remembers nothing of the fault.
 func (p *player) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {

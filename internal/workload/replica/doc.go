@@ -1,6 +1,6 @@
 // Package replica runs and supervises up to three copies of an unmodified program, called an
 // application, and records what the copies do. The result is a history for package linearizability
-// to check; this package decides no verdict.
+// to check; the code that plays a probe decides no verdict.
 //
 // What the copies are meant to do is the business of a workload, such as package leader or package
 // tasks. A workload creates a [Group] for each probe, and plays it with [Hooks] that direct the
@@ -54,4 +54,6 @@
 //	stores.go       the variables by which programs find their servers
 //	secrets.go      masks the secrets in an application's commands
 //	limiter.go      limits how many probes run side by side
+//	plan.go         the measuring and planning that all applications share
+//	workload.go     the parts of a workload.Workload that all applications share
 package replica

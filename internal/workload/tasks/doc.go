@@ -18,4 +18,10 @@
 //	events.go    which lines and requests begin or end a task
 //	requests.go  which requests claim or acknowledge a task
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
+//
+// These files connect the package to package explore. Only they may read verdicts.
+//
+//	workload.go  the workload.Workload
+//	plan.go      measures the application, and chooses its probes
+//	name.go      the mechanisms, titles and advice of findings
 package tasks

@@ -1,4 +1,4 @@
-package explore
+package leader
 
 import (
 	"strings"
@@ -9,7 +9,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -42,13 +41,13 @@ func TestAdviceToStopIsForLeaders(t *testing.T) {
 		h    history.Events
 		want bool
 	}{
-		{leader.Leader, history.Events{starts, works, cut, works}, true},
-		{leader.Leader, history.Events{starts, works, cut, starts, works}, false},
-		{leader.Standby, history.Events{starts, cut, works}, false},
+		{Leader, history.Events{starts, works, cut, works}, true},
+		{Leader, history.Events{starts, works, cut, starts, works}, false},
+		{Standby, history.Events{starts, cut, works}, false},
 	} {
 		r := &executor.Result{History: c.h}
 		r.Scenario.Probe = &script.Probe{Point: script.Point{Step: c.step}, Fault: fault.Fault{Effect: fault.Partition}}
-		if _, advice := describeApplication(r, verdict.Symptom{Kind: verdict.LateWork}); strings.HasPrefix(advice, "Stop") != c.want {
+		if _, advice := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.LateWork}); strings.HasPrefix(advice, "Stop") != c.want {
 			t.Errorf("%d: %s", i, advice)
 		}
 	}

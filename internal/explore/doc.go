@@ -1,0 +1,25 @@
+// Package explore tests a subject by running many probes. A probe (script.Probe) is one short run
+// with up to two faults. Which probes there are, and how each is played, is the business of the
+// subject's workload; see package workload. This package does what is the same for every workload:
+// it decides when each probe runs, repeats the probes whose results are in doubt, and turns their
+// failures into a few findings.
+//
+//	plan -> queue -> workload.Player -> history -> checker -> failures -> findings -> Summary
+//
+// With a [Remote], the step from a probe to its history is taken by a [Worker] in another process.
+//
+// These terms are used throughout:
+//
+//   - An entry is a planned probe, and a run is one result of playing it. A job is a run that is
+//     waiting or in progress.
+//   - A symptom is something wrong that the checker has found in a run, and a failure is one symptom
+//     of one probe. The workload gives each failure a name, its mechanism.
+//   - A bug is a failure that is a violation, and that no declaration of the lock would allow.
+//   - To shrink a failure is to find a simpler probe with the same failure. A group is the failures
+//     that shrink to the same probe, and is reported as one finding.
+//   - A baseline is a file with the IDs of known findings, which do not fail a run.
+//
+// Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
+// and how often, queue.go and window.go how many run side by side, and shrink.go and findings.go
+// what is reported.
+package explore

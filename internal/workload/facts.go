@@ -1,0 +1,132 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/humanize"
+)
+
+// Facts are what an exploration has learned about its subject, other than the results of the probes.
+// The workload fills them in, the Explorer adds to them, and most of them end up in the summary.
+type Facts struct {
+	// Profile is what has been measured about the subject. Every probe carries a copy.
+	Profile history.Profile
+	// Placement says which clients may share or reuse processes in the first run of a probe. It
+	// begins as executor.Reused.
+	Placement executor.Placement
+	// Server is the name and version of the server.
+	Server string
+	// Calls are the victim's requests in runs without faults.
+	Calls []Call
+	// Coverage says how deep the probes went.
+	Coverage Coverage
+	// Unsupported maps the name of each fault that cannot be injected to the reason. The Explorer
+	// drops the probes with such a fault, and lists the fault as not tested.
+	Unsupported map[string]string
+	// NotTested lists what could not be probed, with one element for each reason.
+	NotTested []NotTested
+	// Seen has a line for each kind of harm that was seen, but that no violation shows.
+	Seen []string
+	// Notes are remarks for the user.
+	Notes []string
+	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes show.
+	Incomplete string
+}
+
+// Note adds a note, unless f has the same note already.
+func (f *Facts) Note(text string) {
+	if !slices.Contains(f.Notes, text) {
+		f.Notes = append(f.Notes, text)
+	}
+}
+
+// NoteFirst adds the note beginning+rest, unless f has a note with the same beginning.
+func (f *Facts) NoteFirst(beginning, rest string) {
+	if !slices.ContainsFunc(f.Notes, func(note string) bool { return strings.HasPrefix(note, beginning) }) {
+		f.Note(beginning + rest)
+	}
+}
+
+// NoteNotTested records that something was not tested, and why.
+func (f *Facts) NoteNotTested(what, why string) {
+	if i := slices.IndexFunc(f.NotTested, func(n NotTested) bool { return n.Why == why }); i >= 0 {
+		f.NotTested[i].What += ", " + what
+	} else {
+		f.NotTested = append(f.NotTested, NotTested{What: what, Why: why})
+	}
+}
+
+// NotTested names faults, scripts or checks that were left out for one reason.
+type NotTested struct {
+	// What lists what was left out, separated by commas.
+	What string `json:"what"`
+	// Why gives the reason and, if there is one, the remedy.
+	Why string `json:"why"`
+}
+
+// A Call lists the requests that the victim sends in one step, when there is no fault.
+type Call struct {
+	// Step is the name of the step, as in the names of probes.
+	Step string `json:"step"`
+	// Ops has the operation of each request. Ops[i] is the request with the Point.Index i+1.
+	Ops []string `json:"ops"`
+	// Site describes the step if it belongs to a script of a library, and is zero otherwise. The ID of
+	// a bug that is blamed on Site.Call ends with Ops, so that it changes if the requests do.
+	Site script.Step `json:"-"`
+}
+
+// Coverage has the bounds up to which a run was exhaustive.
+type Coverage struct {
+	// Depth is the number of calls up to which all scripts were run. If it is 0, nothing is claimed.
+	Depth int `json:"depth"`
+	// Reach is the number of calls up to which one script was run for each call in each state.
+	Reach int `json:"reach"`
+	// Requests is the number of requests at which every fault was injected.
+	Requests int `json:"requests"`
+	// Second is the number of further requests, sent only after a fault, at which a second fault was
+	// injected.
+	Second int `json:"second_requests"`
+	// Files reports that the requests are calls on files. The calls that change nothing then got only
+	// a delay, an error and a pause.
+	Files bool `json:"files,omitempty"`
+	// Continued is the number of calls up to which all sequences were run after a fault, once for
+	// each situation that a kind of fault has left.
+	Continued int `json:"continued"`
+	// EveryFaultContinued reports that those sequences followed every fault, and not only one fault
+	// for each situation.
+	EveryFaultContinued bool `json:"every_fault_continued,omitempty"`
+	// Partial reports that probes were left out, so that none of the above is claimed.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// String describes c in one sentence. It is empty if nothing is claimed.
+func (c Coverage) String() string {
+	if c.Partial || c.Depth == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("all scripts of up to %d calls", c.Depth)
+	if c.Reach > c.Depth {
+		text += fmt.Sprintf(", and each call in each state up to %d", c.Reach)
+	}
+	text += "; every fault"
+	if c.Requests > 0 {
+		text += " at " + humanize.Counted(c.Requests, "request")
+	}
+	if c.EveryFaultContinued {
+		text += fmt.Sprintf(", then %d calls", c.Continued)
+	} else if c.Continued > 0 {
+		text += fmt.Sprintf(", then %d calls from each outcome", c.Continued)
+	}
+	if c.Second > 0 {
+		text += fmt.Sprintf("; a second fault at %d more", c.Second)
+	}
+	if c.Files {
+		text += "; but only a delay, an error and a pause at file calls that change nothing"
+	}
+	return text
+}

@@ -1,0 +1,165 @@
+package leader
+
+// This file names the failures of an application with a leader, and has the titles and advice of its
+// findings.
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// The triggers that only an application with a leader has.
+const (
+	// paused means that a replica was paused. It is not workload.LateCall, because a replica that is
+	// slow to stop after a pause may well stop in time while it runs.
+	paused workload.Trigger = "paused"
+	// orphaned means that only the main process of a replica was killed, and its children live on. It
+	// is not workload.InterruptedCall, because a container rules this out.
+	orphaned workload.Trigger = "orphaned"
+)
+
+// Name returns the mechanism of a symptom. By default, it blames the step in which the fault began,
+// and the kind of that fault.
+func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
+	if m, ok := workload.ByContract(r, s); ok {
+		return m
+	}
+	p := *r.Scenario.Probe
+	// If the measurement has seen no takeover, every fault leaves nobody working.
+	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
+	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
+		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
+	}
+	m := workload.ByFault(p, s)
+	switch f := p.Fault; {
+	case f.Effect == fault.KillMain:
+		m.Trigger = orphaned
+	case f.Effect == fault.Terminate:
+		m.Trigger = workload.CanceledCall
+	case faultinfo.Impact(f) == faulttable.Pauses:
+		m.Trigger = paused
+	case f.Target == fault.Store:
+		// A fault of the server hits the leader too, and mostly shows what a partition of the leader does.
+		m.Call = Leader
+	}
+	return m
+}
+
+// Grouping takes two bugs for the same if they are blamed on the same step. But a finding about
+// orphans takes no other bug, because its advice is to accept the finding, which would be wrong for
+// the other bug.
+func (Workload) Grouping() workload.Grouping {
+	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
+		if simpler.Trigger == orphaned && !m.General() {
+			return m.Trigger == orphaned
+		}
+		return m.SameCall(simpler)
+	}}
+}
+
+// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do
+// about it.
+func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
+	p := *r.Scenario.Probe
+	cause := causeOf(p)
+	unlocked := cause + " lets a replica work without the lock"
+	idle := cause + " leaves nobody working"
+	switch {
+	case s.Kind == verdict.ReplicaFails:
+		return "A replica fails without any fault",
+			"Its output says why. A replica that finds the lock held must wait, or exit as it always does then."
+	case s.Kind == verdict.ShortLease:
+		return "The lease is shorter than --ttl",
+			"Give the application's lease with --ttl, or check the expiry that it sends to the server."
+	case s.Kind == verdict.Overwrite:
+		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
+	case p.Fault.Effect == fault.KillMain:
+		return cause + " leaves its children running",
+			"A child that works or keeps the lock must end with its parent. " +
+				"If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && p.Point.Step == Leader && r.Outcome.StandbyTookLock:
+		return idle, "A standby got the lock, but did not keep working. " +
+			"It must work or give the lock up. If it has to warm up, let it do that first."
+	case s.Kind == verdict.Stuck && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Profile.Permanent):
+		return idle, "The lock must expire, and a standby must keep trying. " +
+			"If a takeover only needs longer, configure a shorter lease and retry interval for the test."
+	case s.Kind == verdict.Stuck:
+		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. " +
+			"A replica that cannot must exit, and not keep the lock."
+	case faultinfo.Impact(p.Fault) == faulttable.BreaksContract:
+		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
+	case s.Kind == verdict.StaleHolder:
+		return cause + " holds up the work: " + s.Note,
+			"Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
+	case !p.HasFault():
+		return "A replica works without the lock, with no fault",
+			"Work only while holding the lock, and renew it. " +
+				"If a standby prints such lines too, narrow --work. If the replicas share tasks, use --task."
+	case faultinfo.Impact(p.Fault) == faulttable.Skews:
+		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
+	case p.Fault.Effect == fault.ReplicaLag:
+		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
+	case p.Point.Step == Takeover:
+		return cause + " lets two replicas work",
+			"Replace a stale lock in one atomic request, which fails if another replica has done so first."
+	case p.Point.Step == Starting:
+		return cause + " lets two replicas work",
+			"Take the lock in one atomic request, and work only if the server has granted it."
+	case p.Point.Step == Standby && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Reaction == replica.Terminated):
+		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
+	case p.Point.Step == Standby || !ledAtFault(r.History, s):
+		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. " +
+			"An error or a timeout is no grant."
+	}
+	return unlocked, "Stop all work before the lease ends, " +
+		"counted from the last renewal that succeeded, and as soon as the lock is lost."
+}
+
+// causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby".
+func causeOf(p script.Probe) string {
+	cause := cmp.Or(faultinfo.Noun(p.Fault), "a start without any fault")
+	switch {
+	case p.Point.Step == Starting:
+		cause += " at the start"
+	case p.Point.Step == Takeover:
+		cause += " in a takeover"
+	case p.Point.Step == Standby:
+		cause += " in a standby"
+	case p.Fault.Class == fault.WorkRequests:
+		cause += " during the work"
+	case p.Fault.Class == fault.LockRequests:
+		cause += " during a renewal"
+	}
+	if p.Reaction == replica.Terminated {
+		cause = faultinfo.Noun(fault.Fault{Effect: fault.Terminate}) + " during " + cause
+	}
+	return strings.ToUpper(cause[:1]) + cause[1:]
+}
+
+// ledAtFault reports whether the process that shows the symptom s had worked before the first fault.
+// If it had not, it never was the leader, and advice on when to stop would miss the point.
+func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
+	disturbed := false
+	for _, e := range h {
+		switch {
+		case e.Op == history.OpFault:
+			disturbed = true
+		case e.Client != s.Client || e.Time() > s.At:
+		case e.Op == history.OpStart:
+			led = false
+		case e.Op == history.OpWork && !disturbed:
+			led = true
+		}
+	}
+	return led
+}

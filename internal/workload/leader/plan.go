@@ -1,0 +1,314 @@
+package leader
+
+// This file measures how long a takeover needs, chooses among the probes of probes.go, and tells the
+// user what those probes cannot test.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/worklog"
+)
+
+// A planner measures an application with a leader, and plans its probes.
+type planner struct{ replica.Planner }
+
+// Explore measures the application, and plans and runs its probes.
+func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
+	e := &planner{replica.Planner{Exploration: exploration}}
+	if err := e.Measure(ctx, MeasureCrash); err != nil {
+		return err
+	}
+	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
+	// A run that ends early may still get a summary, which then needs these notes too.
+	e.noteNoTakeover()
+	e.noteFailsIfHeld()
+	return err
+}
+
+// MeasureCrash is the replica.CrashFunc of this workload. It returns a run in which the leader
+// crashes, and adds the time of the takeover to m.
+//
+// If no standby takes over, the standby may not have been ready yet. It may first have to copy the
+// leader's state, for example. Unless strict is set, there is then a second run in which the standby
+// has much more time before the crash. If that helps, it gets that time in all probes.
+func MeasureCrash(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
+) (*executor.Result, error) {
+	crash, takeover, err := crashLeader(ctx, play, s, *m)
+	if err != nil {
+		return nil, err
+	}
+	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
+	if mayNotBeReady && !strict {
+		later := *m
+		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(limits.StartupTime))
+		crash, takeover, err = crashLeader(ctx, play, s, later)
+		if err != nil {
+			return nil, err
+		}
+		if takeover > 0 {
+			*m = later
+		}
+	}
+	m.Takeover = cmp.Or(takeover, max(s.TTL, m.Lease))
+	m.Permanent = takeover == 0
+	m.Lease = cmp.Or(m.Lease, m.Takeover)
+	return crash, nil
+}
+
+// crashLeader returns a run with the profile m in which the leader crashes, and the time of the
+// takeover, which is 0 if there was none.
+func crashLeader(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m history.Profile,
+) (*executor.Result, scenario.Duration, error) {
+	s.Probe = &script.Probe{
+		Script:  replica.InTurn,
+		Point:   script.Point{Step: Leader},
+		Fault:   fault.Fault{Effect: fault.Crash},
+		Profile: m,
+	}
+	var takeover scenario.Duration
+	var crashed bool
+	crash, err := replica.PlayCrash(ctx, play, s, func(r *executor.Result) bool {
+		takeover, crashed = measureTakeover(m.Work, r.History)
+		return crashed
+	})
+	if err == nil && !crashed {
+		err = errors.New("the leader kept losing its lock before it could be killed. If the replicas take turns, use --task; " +
+			"if the host is busy, give it a longer lease")
+	}
+	return crash, takeover, err
+}
+
+// measureTakeover returns the time from the victim's last request, with which its last lease began,
+// until another replica made progress. If the victim sent no request, the time counts from its
+// crash. The result is 0 if no other replica made progress. crashed is false if the victim had
+// ceased to lead before it was killed.
+func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
+	var renewed int64
+	advances := worklog.Progress(work)
+	for _, e := range h {
+		victim := e.Client == script.Victim
+		advanced := advances(e) // advances keeps state, so it must see every event
+		switch {
+		case victim && e.Op == history.OpRequest:
+			renewed = e.At
+		case victim && e.Op == history.OpExit && !crashed:
+			if e.Phase != history.Info { // the process exited by itself
+				return 0, false
+			}
+			renewed = cmp.Or(renewed, e.At)
+			crashed = true
+		case !victim && advanced:
+			return max(1, scenario.Duration(e.At-renewed)), crashed
+		}
+	}
+	return 0, crashed
+}
+
+// planFaults plans the probes that have a fault, and lists the requests of each step for the
+// summary.
+func (e *planner) planFaults() {
+	calm := e.Calm
+	starting, leading, waiting := splitRequests(calm)
+	work := e.Profile.Work
+	// A job is over soon, so the requests during its work are probed one by one, like those of its start.
+	if work.Job {
+		starting = append(starting, leading...)
+	}
+	e.AddSupported(Probes(work, Params(calm.Scenario).TTL))
+	e.AddSupported(StartProbes(e.startSites(starting), work.Job))
+	// Of the requests between the crash and the takeover, leave out those with which a standby
+	// merely polls.
+	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
+	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
+	e.AddSupported(TakeoverProbes(e.startSites(takeover)))
+	if len(calm.Requests) > 0 && !work.Leader.Lock {
+		e.NoteNotTested("faults at renewals", "the leader was not seen to send any")
+	}
+	for i, requests := range [][]wire.Request{starting, leading, waiting} {
+		call := workload.Call{Step: []string{Starting, Leader, Standby}[i]}
+		for _, q := range requests {
+			if !slices.Contains(call.Ops, q.Op) {
+				call.Ops = append(call.Ops, q.Op)
+			}
+		}
+		e.Calls = append(e.Calls, call)
+	}
+	e.noteLease(calm)
+	e.noteSlowStandby()
+}
+
+const (
+	// maxStartSites is the number of requests of a start or a takeover at which faults are injected.
+	maxStartSites = 16
+	// maxRepeats is how many of those requests may have the same operation. The second may differ from
+	// the first, but later ones are most likely polls.
+	maxRepeats = 2
+)
+
+// startSites chooses the requests of a start or a takeover at which faults are injected, and returns
+// a trigger for each.
+func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
+	seen := map[string]int{}  // the number of requests with each operation so far
+	texts := map[string]int{} // and with each text
+	for _, q := range requests {
+		seen[q.Op]++
+		if len(sites) == maxStartSites {
+			e.NoteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", len(sites)))
+			break
+		}
+		texts[q.Text]++
+		// A new file call is probed however often its operation has occurred, because all files have
+		// the same few operations.
+		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1
+		if q.Answered > 0 && novel {
+			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
+		}
+	}
+	return sites
+}
+
+func hasOp(requests []wire.Request, op string) bool {
+	return slices.ContainsFunc(requests, func(q wire.Request) bool { return q.Op == op })
+}
+
+// takeoverRequests returns the distinct requests of the contender between the leader's crash and its own first work.
+func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
+	works := slices.IndexFunc(crash.History, func(e history.Event) bool {
+		return e.Op == history.OpWork && e.Client == script.Contender
+	})
+	if works < 0 || len(crash.Firings) == 0 {
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, q := range crash.Requests {
+		between := crash.Firings[0].At < q.Sent && q.Sent < crash.History[works].Time()
+		if between && q.Client == script.Contender && !seen[q.Text] {
+			seen[q.Text] = true
+			requests = append(requests, q)
+		}
+	}
+	return requests
+}
+
+// splitRequests sorts the requests of a run without faults. starting and leading are those of the
+// victim's first process, before and after its first unit of work. waiting are those of the other
+// replicas.
+func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
+	// first returns the time of the victim's first event of a kind, or the end of the run.
+	first := func(op history.Op) time.Duration {
+		i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim })
+		if i >= 0 {
+			return time.Duration(calm.History[i].At)
+		}
+		return calm.Params.End
+	}
+	works := first(history.OpWork)
+	exits := first(history.OpExit)
+	for _, q := range calm.Requests {
+		switch {
+		case q.Client != script.Victim:
+			waiting = append(waiting, q)
+		case q.Sent < works:
+			starting = append(starting, q)
+		case q.Sent < exits:
+			leading = append(leading, q)
+		}
+	}
+	return starting, leading, waiting
+}
+
+// noteLease tells the user if the checker cannot know when the leader's lease ends, and so cannot
+// find work after that end. It also says if the lease that the requests state overrules --ttl.
+func (e *planner) noteLease(calm *executor.Result) {
+	const what = "work after the end of the lease"
+	m := e.Profile
+	p := calm.Params
+	declared := e.Subject.Application.TTL
+	if m.Deadline && declared > 0 && declared != m.Lease {
+		e.Note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
+	}
+	switch {
+	case statesEveryLease(calm.History):
+	case m.RenewEvery == 0:
+		e.NoteNotTested(what, "the leader was not seen to renew its lock. "+
+			"If that ends with a connection or a process, there is no lease; "+
+			"otherwise configure more frequent renewals, and give the lease with --ttl")
+	case p.Contract.Lease != history.Renewed:
+		e.NoteNotTested(what, "the program's requests state no lease; if its lock has one, give it with --ttl")
+	case m.RenewEvery.D() >= p.TTL:
+		e.NoteNotTested(what, fmt.Sprintf("the leader sent no renewal for %s, and its lease is %s; "+
+			"give the true lease with --ttl, or renew more often",
+			humanize.Duration(m.RenewEvery.D()), humanize.Duration(p.TTL)))
+	}
+}
+
+// statesEveryLease reports whether the victim's last request before each unit of its work states the
+// length of a lease.
+func statesEveryLease(h history.Events) bool {
+	stated := false
+	for _, e := range h {
+		switch {
+		case e.Client != script.Victim:
+		case e.Op == history.OpRequest:
+			stated = e.TTL > 0
+		case e.Op == history.OpWork && !stated:
+			return false
+		}
+	}
+	return true
+}
+
+// noteSlowStandby tells the user if the probes give a standby extra time to get ready before the
+// leader is hit, because a crash during that time is then not tested.
+func (e *planner) noteSlowStandby() {
+	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
+		e.Seen = append(e.Seen,
+			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
+	}
+	if ready := e.Profile.Work.Ready.D(); ready > limits.StartupTime && !e.Profile.Work.Job {
+		e.NoteNotTested("a takeover by a standby that has run for less than "+humanize.Duration(ready),
+			"it was not seen to be ready sooner, so an earlier crash of the leader may leave nobody working")
+	}
+}
+
+// noteNoTakeover lists the faults under which only the leader ever worked, so that their probes
+// could not have shown two replicas at work.
+func (e *planner) noteNoTakeover() {
+	var faults []string
+	for _, x := range e.Selected() {
+		if name := x.Probe().FaultName(); x.Is(executor.ProbeNoTakeover) && !slices.Contains(faults, name) {
+			faults = append(faults, name)
+		}
+	}
+	if len(faults) > 0 {
+		e.NoteNotTested("a takeover during "+strings.Join(faults, ", "), "no standby took over, so no two replicas could overlap")
+	}
+}
+
+// noteFailsIfHeld tells the user if any probe has taken the failure of a replica for the program's
+// way to say that the lock is held.
+func (e *planner) noteFailsIfHeld() {
+	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
+	if slices.ContainsFunc(e.Plan(), assumed) {
+		e.Note("the program is assumed to exit with an error if the lock is held, " +
+			"so a replica that fails before it works is not reported")
+	}
+}

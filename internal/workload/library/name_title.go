@@ -1,0 +1,139 @@
+package library
+
+// This file has the titles of a library's findings, and the advice that goes with them.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/symptomtext"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do about it.
+func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
+	p := *r.Scenario.Probe
+	m := w.Name(r, s)
+	if r.Scenario.OtherSubject != "" && !p.HasFault() && s.Violates() {
+		return titleOf(m, p), "If each subject passes alone, they disagree on the protocol: " +
+			"compare the keys, values and expiries in their requests."
+	}
+	return titleOf(m, p), adviceOn(m, p, s.Grade)
+}
+
+// titleOf returns the title of a finding with the mechanism m that has shrunk to the probe p. Most
+// titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
+func titleOf(m workload.Mechanism, p script.Probe) string {
+	words := symptomtext.Describe(m.Symptom)
+	cause := faultinfo.Noun(p.Fault)
+	switch {
+	case titles[m.Kind()] != "":
+		return titles[m.Kind()]
+	case m.Symptom == verdict.Blocked && p.HasFault():
+		cause = "a brief fault " + placeOf(p)
+	case m.Trigger == workload.AnyFault:
+		return words.Title
+	case m.Trigger == workload.NoFault:
+		cause = cmp.Or(p.FindScript().Title, causeIn(p.Calls()))
+	case m.Trigger == workload.AfterFault:
+		cause = cmp.Or(causeIn(p.Continuation()), "a call") + " after " + cause
+	case m.Call == secondCall:
+		cause = faultinfo.Noun(p.Second.Fault) + " after " + cause
+	case m.Trigger == workload.CanceledCall, m.Trigger == workload.LateCall && p.Fault.Effect == fault.DelayRequest:
+		cause = "a " + string(m.Trigger) + " " + m.Call
+	case m.Call != workload.LockCall && m.Call != workload.ServerCall:
+		cause += " " + placeOf(p)
+	}
+	if cause == "" {
+		return words.Title + ", without any fault"
+	}
+	return strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
+}
+
+// placeOf says where the fault of p begins. A fault at the start of a hold is not said to be in the
+// renewal, because the lock may have no renewals.
+func placeOf(p script.Probe) string {
+	if p.FindStep().Holds() && p.Point.Index == 0 {
+		return "during a hold"
+	}
+	return "in the " + string(p.FindStep().Call)
+}
+
+// causeIn returns a noun for the last feature of calls, which is the last thing that they do beyond
+// acquiring, holding and releasing. It returns "" if there is none.
+func causeIn(calls script.Sequence) string {
+	features := calls.Features()
+	if len(features) == 0 {
+		return ""
+	}
+	last := features[len(features)-1]
+	return cmp.Or(causes[last], "a "+last)
+}
+
+// causes has a noun for each feature of scripts whose own name is not one.
+var causes = map[string]string{
+	script.FeatureThread:    "a second thread",
+	script.FeatureShared:    "a shared acquire",
+	script.VerbCancel:       "a canceled wait",
+	script.VerbRenew:        "a manual renewal",
+	script.VerbReenter:      "a reentrant acquire",
+	script.VerbReadInWrite:  "a read lock inside a write lock",
+	script.VerbLeave:        "an inner release",
+	script.VerbAcquireOther: "holding a second lock",
+	script.VerbReleaseOther: "releasing a second lock",
+	script.VerbBusy:         "a call in flight on another lock",
+	script.VerbClose:        "closing a client",
+}
+
+// titles has the title of each kind of finding whose cause is neither its probe's script nor its
+// fault.
+var titles = map[string]string{
+	"release/late/two-holders": "A late release removes the next holder's lock",
+	"release/late/lease-lost":  "A late release ends the next holder's lease",
+	"retry/any/two-holders":    "A client that lost the lock takes it from the next holder",
+	"retry/any/lease-lost":     "A valid lease ends when a client that lost the lock acquires again",
+	"reuse/any/two-holders":    "After a fault, the client's next lease does not hold",
+	"reuse/any/lease-lost":     "After a fault, the client loses its next lease",
+	"lock/any/call-hangs":      "A call of an undisturbed client never returns",
+	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
+}
+
+// optional has the calls that a correct library may refuse. It maps each to the ability with which
+// an adapter lets scripts make that call.
+var optional = map[string]protocol.Capability{
+	script.VerbReenter:     protocol.CanReenter,
+	script.VerbReadInWrite: protocol.CanReadInWrite,
+	script.VerbDowngrade:   protocol.CanDowngrade,
+}
+
+// adviceOn says what to do about a finding, or returns "" if its title makes that plain.
+func adviceOn(m workload.Mechanism, p script.Probe, grade verdict.Grade) string {
+	calls := p.Calls()
+	refused := m.Trigger == workload.NoFault && (m.Symptom == verdict.CallFails || m.Symptom == verdict.CallHangs)
+	switch {
+	case refused && len(calls) > 0 && optional[calls[len(calls)-1].Verb()] != "":
+		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.",
+			optional[calls[len(calls)-1].Verb()])
+	case !p.HasFault() && slices.Contains(calls.Features(), script.VerbBusy):
+		return "A busy pool hands out another connection. " +
+			"If the lock belongs to a connection, keep that out of the pool from the acquire to the release."
+	case grade != verdict.GradeLimitation:
+	case m.Symptom == verdict.Stuck && m.Call == workload.LockCall:
+		return "Provide a way for an operator to free the lock."
+	case m.Call == workload.ServerCall && p.Fault.Effect == fault.StoreClock:
+		return "Let the server's clock be slewed and never stepped, or check fencing tokens."
+	case m.Call == workload.ServerCall:
+		return "Replicate synchronously, or use a store with consensus."
+	case m.Symptom == verdict.StaleHolder && !p.Profile.Renewed:
+		return "Finish well within the lease, counted from before the acquire, or use fencing tokens."
+	}
+	return symptomtext.Describe(m.Symptom).Advice
+}

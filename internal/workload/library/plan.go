@@ -1,0 +1,177 @@
+package library
+
+// This file has the course of a library's exploration. The lock is measured first (plan_measure.go).
+// Its scripts are then run without faults, and every fault is planned at every request that they
+// send (plan_steps.go). The results of those probes lead to further ones (plan_followup.go).
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A planner measures a lock and plans its probes.
+type planner struct {
+	*workload.Exploration
+
+	// samples are all runs without faults that were made to measure the lock or to see its requests.
+	samples []*executor.Result
+	// idleOps has the operations that a client sends while it neither holds nor wants a lock, such
+	// as the heartbeats of a session.
+	idleOps map[string]bool
+	// laterRenewals has an element for each sample of a long hold with renewals: the holder's requests
+	// after its first lease. Earlier requests are left out, because they may be the end of its acquire.
+	laterRenewals [][]wire.Request
+	// scriptOf maps the name of each step, as in the names of probes, to the script that has the step.
+	scriptOf map[string]string
+	// followed are the elements of Only that may select follow-ups, which are planned only later.
+	followed []string
+	// continued has the outcomes of faults whose continuations have been planned.
+	continued map[outcome]bool
+	// covered has the requests that need no second fault, because they are also sent without a fault
+	// or have their second faults already. A key is an operation, or names the retry of one.
+	covered map[string]bool
+}
+
+func newPlanner(e *workload.Exploration) *planner {
+	return &planner{Exploration: e, scriptOf: map[string]string{}, continued: map[outcome]bool{}, covered: map[string]bool{}}
+}
+
+// Explore measures the lock, and plans and runs its probes.
+func (Workload) Explore(ctx context.Context, e *workload.Exploration) error {
+	return newPlanner(e).explore(ctx)
+}
+
+func (e *planner) explore(ctx context.Context) error {
+	if err := e.place(ctx); err != nil {
+		return err
+	}
+	acquire, err := e.planFirstProbes(ctx)
+	// A shared process may fail only now, for example because a client that was dropped still runs in
+	// it. Start over with a process for each client.
+	if workload.IsProgramError(err) && e.Placement == executor.Shared {
+		e.Reset()
+		e.Player.(labs).lab.StopIdle()
+		e.Placement = executor.Reused
+		e.samples = nil
+		e.Note(cannotShare + err.Error())
+		acquire, err = e.planFirstProbes(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	e.warnOfLongLease()
+	e.Start() // the probes run beside those of checkProxied
+	if err := e.checkProxied(ctx, acquire); err != nil {
+		return err
+	}
+	// Plan the follow-ups as soon as their parents have run, while other probes still keep the host
+	// busy. The second round is for the parents that were decided only by a retry.
+	if err := e.RunWhile(ctx, func(x workload.Planned) bool { return x.Pending() && mayBeFollowed(x.Probe()) }); err != nil {
+		return err
+	}
+	for range 2 {
+		e.planSecondFaults()
+		e.planContinuations(false)
+		if err := e.RunAll(ctx); err != nil {
+			return err
+		}
+		e.discoverLossSignal()
+	}
+	if err := e.RunAll(ctx); err != nil || len(e.Only) > 0 {
+		return err
+	}
+	e.Coverage.Depth = script.Depth
+	e.Coverage.Reach = script.Reach
+	e.Coverage.Files = e.Profile.Files
+	if e.Budget > 0 {
+		return e.spendBudget(ctx)
+	}
+	return nil
+}
+
+// place lets the clients of different probes share processes, if the adapter says that they can and
+// a trial confirms it. Sharing saves starting a process for each probe.
+func (e *planner) place(ctx context.Context) error {
+	p := e.Subject.Program
+	if p == nil || e.Simulated() || !slices.Contains(p.Can, protocol.CanHostMany) {
+		return nil
+	}
+	trial := workload.Assignment{Probe: script.Probe{Script: script.Once, Strict: e.Strict}, TriesSharing: true}
+	switch _, err := e.PlayNow(ctx, trial); {
+	case err == nil:
+		e.Placement = executor.Shared
+	case errors.Is(err, executor.ErrSetup):
+		return err
+	case !errors.Is(err, workload.ErrNoServer) && ctx.Err() == nil:
+		reason, _, _ := strings.Cut(err.Error(), "\n")
+		e.Note(cannotShare + reason)
+	}
+	return ctx.Err()
+}
+
+// cannotShare begins the note that says why every client has a process of its own.
+const cannotShare = "clients of this adapter cannot share a process, which is slower: "
+
+// discoverLossSignal notices that the lock has a loss signal although the subject did not declare
+// one. The probes in which a stale holder was excused for the lack of a signal then start over,
+// because that holder should have been told.
+//
+// It does nothing if two subjects are tested together, because the signal of one subject says nothing
+// about the other.
+func (e *planner) discoverLossSignal() {
+	told := func(x workload.Planned) bool { return x.Ran() && signalsLoss(x.Result().History) }
+	if e.Profile.LossSignal || e.Scenario.OtherSubject != "" || !slices.ContainsFunc(e.Plan(), told) {
+		return
+	}
+	e.Profile.LossSignal = true
+	for _, x := range e.Plan() {
+		if x.Is(executor.ProbeLimitation) && !told(x) && workload.Shows(x.Result(), verdict.StaleHolder) {
+			e.Forget(x)
+		}
+	}
+}
+
+// signalsLoss reports whether a holder in h was told that it had lost its lease. A loss at the instant
+// of the holder's crash does not count, because the executor records that loss itself.
+func signalsLoss(h history.Events) bool {
+	return slices.ContainsFunc(h, func(lost history.Event) bool {
+		crash := func(e history.Event) bool {
+			return e.Op == history.OpCrash && e.Client == lost.Client && e.At == lost.At
+		}
+		return lost.Op == history.OpLost && !slices.ContainsFunc(h, crash)
+	})
+}
+
+// warnOfLongLease tells the user how long the probes will take, if a long lease makes them slow.
+func (e *planner) warnOfLongLease() {
+	const short = 2 * time.Second
+	if lease := max(e.Scenario.TTL, e.Profile.Takeover).D(); !e.Simulated() && lease > short {
+		probes := len(e.Selected())
+		e.Notify(fmt.Sprintf("The lease lasts %s, so the first %d probes will take at least %s, and more follow from them. "+
+			"A lease of 1s is enough, if the library allows it.",
+			humanize.Time(int64(lease)), probes, estimate(lease, probes, e.Workers(e.Placement))))
+	}
+}
+
+// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
+const typicalProbes = 600
+
+// estimate returns roughly how long the given number of probes take, if workers of them run side by
+// side.
+func estimate(lease time.Duration, probes, workers int) string {
+	return (timing.LibraryProbe(lease) * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
+}

@@ -1,0 +1,205 @@
+package library
+
+// This file plans the follow-ups. A follow-up repeats a probe with one fault, its parent, and adds
+// either a continuation or a second fault. A continuation is a few generated calls after the fault.
+// Follow-ups can be planned only once the parent has run, because they depend on the state in which
+// the fault left the clients, and on the requests that it caused.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// mayBeFollowed reports whether p is of the sort that gets follow-ups: it has one fault, the victim
+// makes no other call during that fault, and the probe is cheap because it needs no process or
+// server of its own.
+func mayBeFollowed(p script.Probe) bool {
+	single := p.Point.Step != "" && !p.IsFollowUp()
+	return single && p.Reaction != script.Overlaps && !needsOwn(p)
+}
+
+// followsUp reports whether x may be a parent. The lock must have withstood its fault, because the
+// follow-ups of a probe that fails would only fail again.
+func followsUp(x workload.Planned) bool {
+	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
+	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
+}
+
+// parents returns the probes from which follow-ups are derived. The order matters, because only the
+// first parent to reach a situation or a request is followed up there. The probes in which the
+// victim retries its call come last, because the retry may have cleared what the fault left behind.
+func (e *planner) parents() []workload.Planned {
+	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
+	retries := func(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
+	last := where(all, retries)
+	return append(slices.DeleteFunc(all, retries), last...)
+}
+
+// passedByChance reports whether p delays a request that is then canceled, and the lock is known to
+// fail if the server applies that request. Whether the server does is a race, so p has passed only
+// by chance. Its follow-ups would show the known bug again, under other IDs in every run.
+func (e *planner) passedByChance(p script.Probe) bool {
+	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
+		return false
+	}
+	p.Fault.Effect = fault.DelayReply
+	applied := e.Find(p.Name())
+	return applied != nil && applied.Is(executor.ProbeViolation)
+}
+
+// An outcome is what a kind of fault has led to. Parents with the same outcome are expected to behave
+// alike in their continuations.
+type outcome struct {
+	trigger workload.Trigger
+	script.Situation
+	// pending is set if a release has failed before it reached the server, so that the lease lives on
+	// there.
+	pending bool
+}
+
+// planContinuations plans every continuation that is legal after the fault of a parent. Unless all
+// is set, it does so only for the first parent with each outcome.
+func (e *planner) planContinuations(all bool) {
+	for _, x := range e.parents() {
+		p := x.Probe()
+		s := x.Result().Outcome.Situation
+		if s == nil {
+			continue
+		}
+		lost := slices.ContainsFunc(x.Result().Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
+		o := outcome{workload.TriggerOf(p.Fault, p.Reaction), *s, lost && s.Victim.State == script.LeaseUnreleased}
+		if e.continued[o] && !all {
+			continue
+		}
+		e.continued[o] = true
+		for _, then := range script.Continuations(e.abilities(), *s) {
+			p.Then = then.String()
+			if e.selectsFollowUp(p) {
+				e.Add(p)
+				e.Coverage.Continued = script.Continued
+			}
+		}
+	}
+}
+
+// planSecondFaults plans every fault at each request that only a first fault has led to. Such a
+// request is a retry, or has an operation that the victim never sends without a fault. It also plans
+// the fixed pairs of faults of cutsAfterMiscount.
+//
+// A crash gets no second fault, because the requests that follow it are those with which the new
+// process warms up.
+func (e *planner) planSecondFaults() {
+	for _, p := range where(e.cutsAfterMiscount(), e.selectsFollowUp) {
+		e.Add(p)
+	}
+	for _, r := range e.samples {
+		for _, q := range r.Requests {
+			e.covered[q.Op] = true
+		}
+	}
+	for _, x := range e.parents() {
+		if faultinfo.Impact(x.Probe().Fault) != faulttable.Kills {
+			e.planSecondFaultsOf(x.Probe(), x.Result())
+		}
+	}
+}
+
+// planSecondFaultsOf plans the second faults at the requests that are new in r, a run of the parent p.
+func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
+	step := p.FindStep()
+	span, _ := findStep(r, step.Name)
+	ofVictim := func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }
+	count := map[string]int{} // the requests with each operation since the step began, as a trigger counts them
+	index := 0                // the new requests so far
+	var previous wire.Request
+	for _, q := range where(r.Requests[span.First:], ofVictim) {
+		count[q.Op]++
+		// A retry is new even if its operation is not, except in a step that repeats its requests anyway.
+		key := q.Op
+		if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
+			key = "retry of " + q.Op + " in " + step.Name
+		}
+		previous = q
+		followsFault := q.Sent >= r.Firings[0].At && q.Fault == ""
+		canBeHit := q.Delivered > 0 && !q.Opaque
+		if e.covered[key] || !followsFault || !canBeHit {
+			continue
+		}
+		e.covered[key] = true
+		index++
+		planned := len(e.Plan())
+		for f, reaction := range e.faultsAt(step, request{q, count[q.Op]}) {
+			p.Second = script.Second{Index: index, Fault: f, Reaction: reaction}
+			plain := !reaction.ContenderLeaves() && reaction != script.Overlaps && reaction != script.Retries
+			if plain && !needsOwn(script.Probe{Fault: f}) && e.selectsFollowUp(p) {
+				e.Add(p)
+			}
+		}
+		if len(e.Plan()) > planned {
+			e.Coverage.Second++
+		}
+	}
+}
+
+// cutsAfterMiscount returns probes that cut a holder off from the server after a fault that can make
+// it count its lease wrongly. There are two such faults: a slow reply to a renewal, and a clock that
+// is set back. Without the cut, the holder's next renewal would hide the mistake.
+func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
+	for _, x := range e.Plan() {
+		slow := x.Probe()
+		if slow.Point.Step != script.StepHold || slow.Reaction != script.Brief || slow.IsFollowUp() {
+			continue
+		}
+		cut := func(index, nth int) script.Second {
+			at := fault.Trigger{Op: slow.Fault.Op, Moment: fault.Sent, Nth: nth}
+			return script.Second{Index: index, Fault: fault.Fault{Effect: fault.Partition, Trigger: at}, Reaction: script.Tries}
+		}
+		clock := e.Find("hold/0/clock-behind").Probe()
+		slow.Second = cut(1, slow.Fault.Nth+1) // at the renewal after the slow one
+		clock.Second = cut(slow.Point.Index, slow.Fault.Nth)
+		probes = append(probes, slow, clock)
+	}
+	return probes
+}
+
+// batch is how many scripts spendBudget plans at a time. The longer scripts are too many to plan at
+// once.
+const batch = 5000
+
+// spendBudget goes deeper until the budget ends. It runs all scripts of one more call, then the
+// continuations of every fault, and then ever longer scripts. The coverage grows only when a whole
+// stage has been run.
+func (e *planner) spendBudget(ctx context.Context) error {
+	for n := script.Depth + 1; ; n++ {
+		planned := len(e.Plan())
+		for s := range script.Sequences(e.abilities(), n) {
+			e.Add(script.Probe{Script: s.String()})
+			if len(e.Plan())-planned < batch {
+				continue
+			}
+			if more, err := e.RunInBudget(ctx); !more {
+				return err
+			}
+			planned = len(e.Plan())
+		}
+		if more, err := e.RunInBudget(ctx); !more {
+			return err
+		}
+		e.Coverage.Depth = n
+		if !e.Coverage.EveryFaultContinued {
+			e.planContinuations(true)
+			if more, err := e.RunInBudget(ctx); !more {
+				return err
+			}
+			e.Coverage.EveryFaultContinued = true
+		}
+	}
+}

@@ -1,0 +1,349 @@
+package library
+
+// This file measures a lock by running a few scripts without faults. Each such run is a sample. The
+// result is the profile (history.Profile), from which the probes derive their waits and the checker
+// derives its time limits.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// sample runs each of the scripts without a fault, and adds the runs to e.samples. A script runs
+// twice, or once in the simulator, where runs do not differ. retry is the number of earlier attempts
+// at this measurement.
+func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*executor.Result, error) {
+	var probes []script.Probe
+	for _, name := range scripts {
+		probes = append(probes, script.Probe{Script: name})
+	}
+	if !e.Simulated() {
+		probes = slices.Concat(probes, probes)
+	}
+	results, err := e.Measure(ctx, probes, retry)
+	if err != nil {
+		return nil, err
+	}
+	e.samples = append(e.samples, results...)
+	e.Server = results[0].Server
+	return results, nil
+}
+
+// measure sets the profile. It measures the lease first, because the other scripts are timed by the
+// lease.
+//
+// A busy host makes every time longer, so the shorter of two samples counts. If a result looks bad
+// and the host stalled in all of its samples, measure starts over, because the stalls may have
+// widened a time limit or made a renewal late.
+func (e *planner) measure(ctx context.Context) error {
+	for retry := range workload.Attempts {
+		e.Profile = history.Profile{}
+		expiries, err := e.measureExpiry(ctx, retry)
+		if err != nil {
+			return err
+		}
+		results, err := e.sample(ctx, retry, script.Hold, script.Waiter, script.Idle, script.Threads)
+		if err != nil {
+			return err
+		}
+		e.measureUse(results)
+		m := e.Profile
+		ttl := e.Scenario.TTL
+		slowTakeover := m.Takeover.D() > timing.SlowTakeover(ttl.D()) && allStalled(expiries)
+		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
+		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
+		if !slowTakeover && !missedRenewal && !slowHandOff {
+			e.Incomplete = e.contradiction()
+			return nil
+		}
+	}
+	e.Incomplete = tooBusy
+	return nil
+}
+
+// contract returns what the lock declares.
+func (e *planner) contract() history.Contract {
+	return e.Subject.ContractFor(e.Scenario.Promises(e.Subject))
+}
+
+// contradiction says how the profile contradicts the declared kind of lease, or returns "" if it
+// does not. With a wrong declaration, the checker would excuse harm that the lock can avoid, so the
+// probes can still show bugs but cannot show that there are none.
+//
+// A lease that ends too soon, or never, needs no mention here, because its history has a violation.
+func (e *planner) contradiction() string {
+	m := e.Profile
+	switch kind := e.contract().Lease; {
+	case m.Permanent:
+	case kind == history.Fixed && m.Renewed:
+		return `the lease is declared fixed, but it did not expire while it was held; declare it "renewed" or "connection"`
+	case kind == history.Connection && !m.Deadline && m.Lease.D() > timing.OutlastsCrash(e.Scenario.TTL.D()):
+		return `the lease is declared to end with its connection, but it outlasted a crash; declare it "renewed" or "fixed"`
+	}
+	return ""
+}
+
+// tooBusy is the reason why a run is incomplete if the host stalled in every attempt at a
+// measurement.
+const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
+
+// measureExpiry starts a new profile with the length of the lease and the time of a takeover, and
+// returns the samples that show them.
+//
+// If the lock of a crashed holder is not freed in time, the profile says that the lock is permanent,
+// and the scripts do not wait for an expiry. Unless the lock is declared permanent, the probe
+// script.Crashed then reports a violation.
+func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Result, error) {
+	kind := e.contract().Lease
+	ttl := e.Scenario.TTL
+	longest := limits.TakeoverLimit(history.Profile{}, ttl.D())
+	// Take and release the lock once, to see which lease it reports.
+	results, err := e.sample(ctx, retry, script.Once)
+	if err != nil {
+		return nil, err
+	}
+	// The executor has seen requests when the client warmed up, but those may only have been the
+	// requests with which the client connects.
+	if results[0].Bypassed {
+		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
+	}
+	// A lease that is far longer than the ttl means that the library was not given the ttl.
+	patience := limits.NewTiming(history.Profile{}, ttl.D()).LivenessTimeout(limits.NoFault)
+	if lease := results[0].Outcome.Validity; lease > max(longest, patience) {
+		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; "+
+			"pass the ttl to the library, or accept that time with --ttl %[2]s",
+			executor.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, workload.MaxWorkers))
+	}
+	once := results[0].Outcome
+	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
+	e.Profile = m
+	longest = limits.TakeoverLimit(m, ttl.D())
+	// Crash a holder, and time the takeover.
+	if kind != history.Permanent {
+		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
+			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
+				`If the lock never expires, declare its lease "permanent".`, longest))
+		})
+		results, err = e.sample(ctx, retry, script.Crashed)
+		slow.Stop()
+		for _, r := range results {
+			measureLease(&m, r)
+		}
+	}
+	// If no takeover was seen but the lock reports a deadline, take its word that it expires.
+	if m.Takeover == 0 && kind != history.Permanent && m.Deadline {
+		m.Takeover = max(ttl, m.Lease)
+	}
+	if m.Takeover == 0 {
+		tokens := e.Scenario.Promises(e.Subject).Tokens
+		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: tokens}
+	}
+	m.Lease = min(m.Lease, m.Takeover)
+	m.Manual = once.Manual
+	m.Closes = once.Closes
+	m.Renewed = m.Renewed || kind == history.Renewed || kind == history.Connection
+	e.Profile = m
+	return results, err
+}
+
+// measureUse completes the profile from samples of the scripts Hold, Waiter, Idle and Threads.
+func (e *planner) measureUse(results []*executor.Result) {
+	m := &e.Profile
+	e.idleOps = map[string]bool{}
+	e.laterRenewals = nil
+	for _, r := range ofScript(results, script.Idle) {
+		for _, q := range stepLog(r, script.StepIdle) {
+			e.idleOps[q.Op] = true
+		}
+	}
+	for _, r := range ofScript(results, script.Hold) {
+		e.measureHold(m, r)
+	}
+	for _, r := range ofScript(results, script.Waiter) {
+		if s, ok := findStep(r, script.StepHandOff); ok {
+			m.HandOff = shorter(m.HandOff, s.To-s.From)
+		}
+		if e.Scenario.OtherSubject != "" && r.Outcome.ContenderLacksDeadline {
+			m.OtherLacksDeadline = true
+		}
+	}
+	m.SharedByThreads = e.contract().SharedByThreads || slices.ContainsFunc(results, showsSharing)
+	m.Files = slices.ContainsFunc(results, usesFiles)
+	m.LossSignal = e.Subject.LossSignal || e.Scenario.Promises(e.Subject).LossNotice
+}
+
+// showsSharing reports whether two threads of a client held the lock at once, though that is not declared.
+func showsSharing(r *executor.Result) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Declare.SharedByThreads && !s.Undecided })
+}
+
+// noteProfile tells the user which checks the measured times make impossible, and whether those
+// times look unsafe.
+func (e *planner) noteProfile() {
+	m := e.Profile
+	t := limits.NewTiming(m, e.Scenario.TTL.D())
+	if t.WakeUp >= t.Period {
+		e.NoteNotTested(string(verdict.MissedRelease), "a hand-off takes too much of a lease to tell it from an expiry")
+	}
+	if m.Lease.D() < timing.MinMeasuredLease(m.Takeover.D()) && !limits.Tied(m, e.Scenario.TTL.D()) && !m.Renewed {
+		e.NoteNotTested("early expiry", "a try waits for the lock and is not refused, so the lease could not be measured")
+	}
+	if m.RenewEvery > m.Takeover && !limits.Tied(m, e.Scenario.TTL.D()) && !m.Session {
+		e.Note("the holder renews less often than the lock of a crashed one expires")
+	}
+}
+
+// shorter returns the smaller of two durations, where 0 means unknown.
+func shorter(known scenario.Duration, sample time.Duration) scenario.Duration {
+	if known == 0 || sample > 0 && sample < known.D() {
+		return scenario.Duration(sample)
+	}
+	return known
+}
+
+// succession returns the victim's first grant, and the next grant to the contender or the observer.
+// ok is false if either is missing.
+func succession(h history.Events) (first, next history.Event, ok bool) {
+	i := slices.IndexFunc(h, func(e history.Event) bool { return isGrant(e) && e.Client == script.Victim })
+	if i < 0 {
+		return first, next, false
+	}
+	j := slices.IndexFunc(h[i:], func(e history.Event) bool {
+		return isGrant(e) && (e.Client == script.Contender || e.Client == script.Observer)
+	})
+	return h[i], h[i+max(0, j)], j > 0
+}
+
+// measureLease adds a sample of script.Crashed to m. The lease is the validity that the victim
+// reported. If the lock has no deadline, the lease is at least the time from the victim's grant to
+// the start of the observer's last refused try.
+func measureLease(m *history.Profile, r *executor.Result) {
+	first, next, ok := succession(r.History)
+	if !ok {
+		return
+	}
+	m.Takeover = shorter(m.Takeover, time.Duration(next.At-first.At))
+	m.Deadline = r.Outcome.Validity > 0
+	m.Tokens = first.Token != 0
+	lease := r.Outcome.Validity
+	var invoked int64
+	for _, e := range r.History {
+		isTry := e.Client == script.Observer && e.Op == history.OpAcquire
+		switch {
+		case m.Deadline || !isTry || e.At > next.At:
+		case e.Phase == history.Invoke:
+			invoked = e.At
+		case e.Held:
+			lease = time.Duration(invoked - first.At)
+		}
+	}
+	m.Lease = max(m.Lease, scenario.Duration(lease))
+}
+
+// measureHold adds a sample of script.Hold to m: whether and how often the holder renews, and how
+// often the contender polls.
+//
+// Whatever is declared, a lease counts as renewed if it lasted for the whole hold or if the lock
+// reported renewals, because the scripts would wait in vain for such a lease to expire.
+func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
+	_, next, ok := succession(r.History)
+	hold, _ := findStep(r, script.StepHold)
+	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
+	kept := !ok || time.Duration(next.At) > hold.To
+	if e.contract().Lease == history.Renewed || reports || kept {
+		m.Renewed = true
+		if every := e.interval(r, script.Victim, hold); every > 0 {
+			afterFirstLease := func(q wire.Request) bool { return q.Sent > hold.From+e.Scenario.TTL.D() }
+			m.RenewEvery = shorter(m.RenewEvery, every)
+			e.laterRenewals = append(e.laterRenewals, where(stepRequests(r, script.StepHold), afterFirstLease))
+		}
+		m.Session = m.Session || e.repeatsOnlyIdleOps(stepLog(r, script.StepHold))
+	}
+	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))
+}
+
+// repeatsOnlyIdleOps reports whether some operations occur more than once in requests, and an idle
+// client sends all of those operations too. A holder that sends such requests keeps a session alive,
+// and does not renew the lock itself.
+func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
+	seen := map[string]bool{}
+	repeats := false
+	for _, q := range requests {
+		if seen[q.Op] && !e.idleOps[q.Op] {
+			return false
+		}
+		repeats = repeats || seen[q.Op]
+		seen[q.Op] = true
+	}
+	return repeats
+}
+
+// interval returns the usual time between a client's most frequent requests in a step, which is how
+// often the client renews or polls. It returns 0 if no request is repeated. Requests in quick
+// succession count as one.
+func (e *planner) interval(r *executor.Result, client int, step executor.StepSpan) time.Duration {
+	requests := where(r.Requests[step.First:step.End], func(q wire.Request) bool {
+		// A watch returns when other clients write, so its rhythm is not this client's.
+		return q.Client == client && !q.Background && q.Op != "Wait"
+	})
+	// Count a holder's requests as one operation, because its renewals need not all be alike.
+	for i, q := range requests {
+		if client == script.Victim && !e.idleOps[q.Op] {
+			requests[i].Op = ""
+		}
+	}
+	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
+	// Return the median of the gaps, weighted by their length. A write that conflicts with another
+	// client's is retried after a round trip, which has no upper bound on a busy host. Such retries
+	// can be most of the gaps, but they take little of the time.
+	slices.Sort(gaps)
+	left := total(gaps) / 2
+	for _, gap := range gaps {
+		left -= gap
+		if left <= 0 {
+			return gap
+		}
+	}
+	return 0
+}
+
+// repetitions returns the gaps between the requests with the most frequent operation, without the
+// gaps that are no longer than succession. An operation is left out if its gaps add up to less than
+// half of those of another, because it was then repeated only briefly, as in one series of retries.
+func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
+	last := map[string]time.Duration{} // when each operation was last sent
+	gaps := map[string][]time.Duration{}
+	var longest time.Duration
+	for _, q := range requests {
+		if before, ok := last[q.Op]; ok && q.Sent-before > succession {
+			gaps[q.Op] = append(gaps[q.Op], q.Sent-before)
+			longest = max(longest, total(gaps[q.Op]))
+		}
+		last[q.Op] = q.Sent
+	}
+	for _, q := range requests {
+		if g := gaps[q.Op]; len(g) > len(most) && total(g) >= longest/2 {
+			most = g
+		}
+	}
+	return most
+}
+
+func total(gaps []time.Duration) (sum time.Duration) {
+	for _, gap := range gaps {
+		sum += gap
+	}
+	return sum
+}

@@ -1,0 +1,69 @@
+package library
+
+// This file extends the user's selection of probes (workload.Exploration.Only) to follow-ups. A
+// follow-up is a probe with a continuation or a second fault. It is planned only once its parent, the
+// same probe without those, has run. So a name that selects a follow-up must select the parent too.
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// lookUp returns the planned probes that an element of Only selects, or needs as parents. Unless
+// the element is exactly the name of a planned probe, it is kept for selectsFollowUp.
+func (e *planner) lookUp(name string) []workload.Planned {
+	parent := parentName(name)
+	if name != parent || e.Find(name) == nil {
+		e.followed = append(e.followed, name)
+	}
+	if found := e.LookUp(parent); len(found) > 0 {
+		return found
+	}
+	return e.scriptInstead(parent)
+}
+
+// scriptInstead is for the name of a probe whose step has no requests left, as may happen after the
+// lock was fixed. It returns the step's script without a fault, and lists the named probe as not
+// tested. It returns nil if the step does have requests, or if it could never have had such a probe.
+func (e *planner) scriptInstead(name string) []workload.Planned {
+	step, variant := workload.SplitName(name)
+	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }
+	plain := e.Find(e.scriptOf[step])
+	if plain == nil || slices.ContainsFunc(e.Plan(), atRequest) {
+		return nil
+	}
+	for f, reaction := range plain.Probe().FindStep().Faults(fault.Trigger{Nth: 1}, e.Scenario.TTL.D()) {
+		if variant == path.Join(string(f.Effect), string(reaction)) {
+			e.NoteNotTested(name, "the step has no request to probe, so its script was run without a fault")
+			return []workload.Planned{plain}
+		}
+	}
+	return nil
+}
+
+// parentName returns the name of a probe without its continuation or its second fault.
+func parentName(name string) string {
+	name, _, _ = strings.Cut(name, "/then/")
+	i := strings.LastIndex(name, "/")
+	if _, err := script.Parse(name[i+1:]); err == nil && i > 0 {
+		return name[:i]
+	}
+	return name
+}
+
+// selectsFollowUp reports whether Only selects the follow-up p. If an element names a follow-up, only
+// the part after the parent's name is compared, because another probe may have stood in for that
+// parent.
+func (e *planner) selectsFollowUp(p script.Probe) bool {
+	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
+		if name != parentName(name) {
+			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
+		}
+		return workload.Matches(p, name)
+	})
+}

@@ -1,0 +1,150 @@
+package library
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/sim"
+)
+
+// A fakeExplorer keeps a plan, but runs nothing.
+type fakeExplorer struct {
+	workload.Explorer
+	plan []workload.Planned
+}
+
+func (f *fakeExplorer) Plan() []workload.Planned { return f.plan }
+
+func (f *fakeExplorer) Find(name string) workload.Planned {
+	if i := slices.IndexFunc(f.plan, func(x workload.Planned) bool { return x.Probe().Name() == name }); i >= 0 {
+		return f.plan[i]
+	}
+	return nil
+}
+
+func (f *fakeExplorer) Add(p script.Probe) workload.Planned {
+	if f.Find(p.Name()) == nil {
+		f.plan = append(f.plan, &fakeProbe{probe: p})
+	}
+	return f.Find(p.Name())
+}
+
+type fakeProbe struct {
+	workload.Planned
+	probe  script.Probe
+	result *executor.Result
+}
+
+func (x *fakeProbe) Probe() script.Probe      { return x.probe }
+func (x *fakeProbe) Result() *executor.Result { return x.result }
+func (x *fakeProbe) Optional() bool           { return false }
+
+func (x *fakeProbe) Is(status executor.ProbeStatus) bool {
+	return x.result != nil && x.result.Outcome.Status == status
+}
+
+func testPlanner() *planner {
+	return newPlanner(&workload.Exploration{Explorer: new(fakeExplorer), Facts: new(workload.Facts)})
+}
+
+// played plans p, and gives it a result with the status.
+func played(e *planner, p script.Probe, status executor.ProbeStatus) workload.Planned {
+	x := e.Add(p).(*fakeProbe)
+	x.result = &executor.Result{Outcome: &executor.Outcome{Status: status}}
+	return x
+}
+
+func TestUnnamedRequestsAreNotTested(t *testing.T) {
+	for text, want := range map[string]int{"GET app:lock-7": 0, "write 12 bytes": 1} {
+		e := testPlanner()
+		e.noteUnnamedRequests([]*executor.Result{{
+			History: history.Events{{Op: history.OpAcquire, Phase: history.OK, Lock: "lock-7"}}, Requests: []wire.Request{{Text: text}},
+		}})
+		if len(e.NotTested) != want {
+			t.Errorf("%s: not tested: %v", text, e.NotTested)
+		}
+	}
+}
+
+func TestStalledSamplesDoNotCount(t *testing.T) {
+	sample := func(stalls ...history.Stall) *executor.Result {
+		return &executor.Result{Params: history.Params{TTL: 3 * time.Second, Stalls: stalls}}
+	}
+	half := func(from time.Duration) history.Stall { return history.Stall{From: from, To: from + time.Second/2 + 1} }
+	calm, stalled := sample(half(0), half(3*time.Second)), sample(half(0), half(2*time.Second))
+	if allStalled([]*executor.Result{stalled, calm}) || !allStalled([]*executor.Result{stalled, stalled}) {
+		t.Error("a sample is stalled if and only if a third of some lease is")
+	}
+}
+
+func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
+	write := wire.Request{Op: "write", Text: "write 9 bytes", Opaque: true}
+	points := commonPoints(script.Step{Name: "release"}, slices.Repeat([]wire.Request{write}, 6), slices.Repeat([]wire.Request{write}, 5))
+	if len(points) != 5 || points[4].trigger() != (fault.Trigger{Op: "write", Nth: 5}) {
+		t.Errorf("got %+v", points)
+	}
+}
+
+func TestLossAtACrashIsNoLossSignal(t *testing.T) {
+	lost := history.Event{At: 5, Op: history.OpLost}
+	if signalsLoss(history.Events{lost, {At: 5, Op: history.OpCrash}}) {
+		t.Error("a loss that the crash made the executor presume counts as a signal")
+	}
+	if !signalsLoss(history.Events{lost, {At: 6, Op: history.OpCrash}}) {
+		t.Error("a loss before a crash does not count as a signal")
+	}
+}
+
+// A second fault there would meet the turn with which the new process warms up, and nothing would end it.
+func TestNoSecondFaultFollowsACrash(t *testing.T) {
+	for first, want := range map[fault.Effect]bool{fault.ResetRequest: true, fault.Crash: false} {
+		e := testPlanner()
+		x := played(e, script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: first}}, executor.ProbeOK)
+		x.Result().Firings = []sim.Firing{{At: 1}}
+		x.Result().Requests = []wire.Request{{Op: "VERSION", Sent: 2, Delivered: 2, Answered: 3}}
+		e.planSecondFaults()
+		if got := len(e.Plan()) > 1; got != want {
+			t.Errorf("after %s, second faults are planned: %t", first, got)
+		}
+	}
+}
+
+func TestProbeThatPassedByChanceHasNoFollowUps(t *testing.T) {
+	canceled := func(effect fault.Effect) script.Probe {
+		return script.Probe{
+			Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1},
+			Fault: fault.Fault{Effect: effect}, Reaction: script.Cancels,
+		}
+	}
+	e := testPlanner()
+	played(e, canceled(fault.DelayRequest), executor.ProbeOK)
+	if n := len(e.parents()); n != 1 {
+		t.Errorf("%d probes are followed up, want 1", n)
+	}
+	played(e, canceled(fault.DelayReply), executor.ProbeViolation)
+	if n := len(e.parents()); n != 0 {
+		t.Errorf("%d probes are followed up, although the lock fails if the request is applied", n)
+	}
+}
+
+func TestSameFileCalls(t *testing.T) {
+	const acquire = "flock stat open create unlink"
+	for other, want := range map[string]bool{
+		"stat flock open create unlink":            true,
+		"flock flock stat stat open create unlink": true,
+		"flock stat open unlink create unlink":     false, // it removes a stale file
+		"flock stat open read create unlink":       false, // it overwrites one
+	} {
+		if got := sameFileCalls(strings.Fields(acquire), strings.Fields(other)); got != want {
+			t.Errorf("%s: got %v", other, got)
+		}
+	}
+}

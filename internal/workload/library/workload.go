@@ -1,0 +1,143 @@
+package library
+
+// This file connects the package to package explore. It has the Workload, and the labs in which the
+// probes of a subject are played.
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// Workload is the workload.Workload for a lock library. Its method Explore is in plan.go, Name and
+// Grouping are in name.go, and Describe is in name_title.go.
+type Workload struct{ workload.Defaults }
+
+// Kind returns the kind of a library's runs.
+func (Workload) Kind() history.Kind { return history.KindLibrary }
+
+// Takes reports whether the subject's lock can be called directly, in Go or through an adapter.
+func (Workload) Takes(subject subjects.Subject) bool { return subject.Application == nil }
+
+// NewPlayer returns a player whose probes share a server, and reuse processes where they can.
+func (Workload) NewPlayer(s workload.Setting) workload.Player {
+	l := labs{subject: s.Subject, lab: &executor.Lab{Backends: s.Backends}}
+	kind, _ := backend.Find(s.Backends, s.Backend) // if the backend is unknown, the first probe says so
+	// A server that can be restarted is one that we start, so a second Lab gets a second server.
+	if kind.Restarts != nil && kind.Restarts() {
+		l.serverLab = &executor.Lab{Backends: s.Backends}
+	}
+	return l
+}
+
+// labs is the workload.Player of a library.
+type labs struct {
+	subject subjects.Subject
+	// lab has the server and the processes of most probes.
+	lab *executor.Lab
+	// serverLab, if set, has a second server for the probes that disturb their server. Without it,
+	// those probes must wait until no others are running.
+	serverLab *executor.Lab
+}
+
+func (l labs) Play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
+	if a.TriesSharing && l.subject.Program != nil {
+		return nil, l.trySharing(ctx, s)
+	}
+	lab := l.lab
+	if l.serverLab != nil && disturbsServer(*s.Probe) {
+		lab = l.serverLab
+	}
+	return Play(ctx, lab, l.subject, s, a.Placement, a.Samples > 0)
+}
+
+func (l labs) Lane(p script.Probe) workload.Lane {
+	switch {
+	case strings.HasPrefix(p.Script, script.Marathon):
+		return workload.LongLane
+	case disturbsServer(p) && l.serverLab != nil:
+		return workload.ServerLane
+	case disturbsServer(p) || strings.HasSuffix(p.Script, "burst"): // a burst takes all CPU time
+		return workload.AloneLane
+	case needsOwn(p):
+		return workload.ProcessLane
+	}
+	return workload.MainLane
+}
+
+// maxMemory is how many bytes the clients' processes may use together, if each client has its own.
+const maxMemory = 1500 << 20
+
+// Workers limits the probes by the host's CPUs and memory only if their clients have processes of
+// their own. Other probes are limited by the rate at which the Lab starts them.
+func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
+	if at == executor.Shared || l.subject.Program == nil {
+		return workload.MaxWorkers
+	}
+	// The longer the lease, the more of its time a probe spends waiting.
+	leaseSeconds := int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
+	byCPU := workload.WorkersPerCPU * runtime.GOMAXPROCS(0) * leaseSeconds
+	byMemory := int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles)))
+	return min(byCPU, byMemory, workload.MaxWorkers)
+}
+
+func (labs) Isolated() bool { return false }
+
+func (l labs) Close() error {
+	if l.serverLab == nil {
+		return l.lab.Close()
+	}
+	return errors.Join(l.lab.Close(), l.serverLab.Close())
+}
+
+// trySharing returns nil if the clients of different probes can share the processes of an adapter.
+// For that, each client must still use its own proxy after the next client in its process has
+// connected. An adapter that keeps its connection in a global variable fails this test.
+//
+// The error wraps executor.ErrSetup only if not even the first clients start, because any later
+// failure merely shows that the processes cannot be shared.
+func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
+	first := executor.RunSpec{Subject: l.subject, Scenario: s, Placement: executor.Shared}
+	second := first
+	second.Play = func(*executor.Driver) error { return nil }
+	var started, hasServer bool
+	// While the first clients exist, start a second set in the same processes. Then use the first.
+	first.Play = func(d *executor.Driver) error {
+		started = true
+		hasServer = d.HasServer()
+		return errors.Join(l.lab.Run(ctx, second), d.WarmUp(0, script.Victim, script.Contender, script.Observer))
+	}
+	err := l.lab.Run(ctx, first)
+	switch {
+	case err == nil && hasServer:
+		return nil
+	case err == nil:
+		err = workload.ErrNoServer
+	case started:
+		err = errors.New(err.Error()) // keep the text, but do not wrap ErrSetup
+	}
+	l.lab.StopIdle()
+	return err
+}
+
+func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store }
+
+// needsOwn reports whether the fault of p needs a process or the server to itself. A wrong clock and
+// a pause hit a whole process, and Play starts new processes for the reaction script.Long.
+func needsOwn(p script.Probe) bool {
+	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
+	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
+}

@@ -1,0 +1,77 @@
+package workload
+
+// This file applies the user's selection of probes, Exploration.Only, to the plan.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/internal/executor/script"
+)
+
+// Select makes every planned probe optional that no name in e.Only selects. It does nothing if e.Only
+// is empty. A workload calls it once, after it has added its probes.
+//
+// lookUp returns the probes that a name selects; nil stands for e.LookUp. It is an error if a name
+// selects nothing, unless the run is incomplete, because the name may then be that of a step which
+// was not reached.
+func (e *Exploration) Select(lookUp func(name string) []Planned) error {
+	if len(e.Only) == 0 {
+		return nil
+	}
+	if lookUp == nil {
+		lookUp = e.LookUp
+	}
+	for _, x := range e.Plan() {
+		x.SetOptional(true)
+	}
+	for _, name := range e.Only {
+		found := lookUp(name)
+		if len(found) == 0 && e.Incomplete == "" {
+			return fmt.Errorf("%q selects no probe of this lock, by the beginning of its name or by its fault", name)
+		}
+		for _, x := range found {
+			x.SetOptional(false)
+		}
+	}
+	return nil
+}
+
+// LookUp returns the planned probe with the given name, or else all that the name Matches.
+//
+// If there are none, the name may be that of a probe whose request is gone, as it may be after the
+// lock was fixed. LookUp then returns the probes with the same fault and reaction at the other
+// requests of that step, and says so in a note.
+func (e *Exploration) LookUp(name string) []Planned {
+	if x := e.Find(name); x != nil {
+		return []Planned{x}
+	}
+	if found := e.Where(func(x Planned) bool { return Matches(x.Probe(), name) }); len(found) > 0 {
+		return found
+	}
+	step, variant := SplitName(name)
+	nearest := e.Where(func(x Planned) bool {
+		return x.Probe().Point.Step == step && strings.HasSuffix(x.Probe().Name(), "/"+variant)
+	})
+	if len(nearest) > 0 {
+		e.Note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
+	}
+	return nearest
+}
+
+// SplitName returns what comes before and after the index of the request in the name of a probe.
+// For "release/3/delay-request/leaves", these are "release" and "delay-request/leaves".
+func SplitName(name string) (step, variant string) {
+	step, rest, _ := strings.Cut(name, "/")
+	_, variant, _ = strings.Cut(rest, "/")
+	return step, variant
+}
+
+// Matches reports whether name is the beginning of the name of p, or is the name of p's fault, of
+// its reaction, or of both, as in "partition/long".
+func Matches(p script.Probe, name string) bool {
+	effect := p.FaultName()
+	reaction := string(p.Reaction)
+	return strings.HasPrefix(p.Name(), name) || slices.Contains([]string{effect, reaction, effect + "/" + reaction}, name)
+}

@@ -1,0 +1,50 @@
+package replica
+
+// This file has the parts of a workload.Workload that are the same for all applications.
+
+import (
+	"context"
+
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// Defaults is like workload.Defaults, for a workload whose subjects are applications.
+type Defaults struct{ workload.Defaults }
+
+// Prepare puts the application into the scenario, without its secrets, because a scenario is saved
+// in run folders and reports.
+func (Defaults) Prepare(subject subjects.Subject, s *scenario.Scenario) {
+	s.Application = WithoutSecrets(subject.Application)
+}
+
+// A Play plays the probe s.Probe of the application app, as leader.Play and tasks.Play do.
+type Play func(
+	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *Limiter,
+) (*executor.Result, error)
+
+// NewPlayer returns a player that calls play for each probe of the application in s. All of its
+// probes share one Limiter.
+func NewPlayer(s workload.Setting, play Play) workload.Player {
+	limiter := &Limiter{Busy: s.Busy}
+	return player{
+		PlayFunc: func(ctx context.Context, probe scenario.Scenario) (*executor.Result, error) {
+			return play(ctx, s.Subject.Application, probe, s.Backends, limiter)
+		},
+		limiter: limiter,
+	}
+}
+
+// A player is the workload.Player of an application. Each probe has a server and processes of its
+// own, so the probes need no lanes, and nothing outlives them.
+type player struct {
+	workload.PlayFunc
+	limiter *Limiter
+}
+
+func (p player) Workers(s scenario.Scenario, _ executor.Placement) int { return p.limiter.Workers(s) }
+
+func (player) Isolated() bool { return true }

@@ -1,0 +1,112 @@
+package tasks
+
+// This file names the failures of an application with tasks, and has the titles and advice of its
+// findings.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/symptomtext"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// taskCall is the Call of every mechanism of this workload. The step in which a fault begins says
+// little about a bug, because the fault may last through all steps.
+const taskCall = "task"
+
+// crashed is the trigger of a fault that kills a replica. It is not workload.InterruptedCall, because
+// a crash and a lost message harm a task in different ways.
+const crashed workload.Trigger = "crashed"
+
+// taskFault returns the fault that is blamed for the symptom s of r. That is the zero Fault if the
+// symptom came before the fault began. If the victim got SIGTERM during the fault, the signal is
+// blamed.
+func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
+	switch p := r.Scenario.Probe; {
+	case !slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault && e.Time() <= s.At }):
+		return fault.Fault{}
+	case p.Reaction == replica.Terminated:
+		return fault.Fault{Effect: fault.Terminate}
+	default:
+		return p.Fault
+	}
+}
+
+// Name returns the mechanism of a symptom, which blames only the kind of the fault. A symptom that
+// the declared delivery allows has one name for all faults, unless the server has broken its own
+// guarantees.
+func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
+	f := taskFault(r, s)
+	kills := map[fault.Effect]workload.Trigger{
+		fault.Crash:     crashed,
+		fault.KillMain:  crashed,
+		fault.Terminate: workload.CanceledCall,
+	}
+	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
+	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
+		m.Trigger = workload.AnyFault
+	}
+	return m
+}
+
+// Grouping lists a bug under a finding with the same mechanism, or under one that needs no fault.
+func (Workload) Grouping() workload.Grouping {
+	return workload.Grouping{
+		IDPerProbe:       true,
+		SameCause:        func(m, simpler workload.Mechanism) bool { return simpler.Trigger == workload.NoFault || simpler == m },
+		ByMechanismAlone: true,
+	}
+}
+
+// taskMoments has the words with which a title says in which step a fault hit a replica.
+var taskMoments = map[string]string{
+	Idle:  " between tasks",
+	Claim: " in the claim",
+	Work:  " during a task",
+	Ack:   " in the acknowledgment",
+}
+
+// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do
+// about it.
+func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
+	f := taskFault(r, s)
+	words := symptomtext.Describe(s.Kind)
+	title = words.Title + ", without any fault"
+	if cause := faultinfo.Noun(f); cause != "" {
+		if faultinfo.Impact(f) != faulttable.Skews {
+			cause += taskMoments[r.Scenario.Probe.Point.Step]
+		}
+		if StaysDown(*r.Scenario.Probe) {
+			cause += ", with no restart,"
+		}
+		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
+	}
+	switch delivery := r.Params.Contract.Delivery; {
+	case s.Lacks != "" && faultinfo.Impact(f) == faulttable.BreaksContract:
+		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
+	case s.Lacks != "":
+		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
+	case s.Kind == verdict.ReplicaFails:
+		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
+	case faultinfo.Impact(f) == faulttable.Skews:
+		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
+	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
+		return title, words.Advice + " If that only takes longer, give its time with --ttl. " +
+			"If tasks may be lost, use --delivery at-most-once."
+	case s.Kind == verdict.TaskLost:
+		return title, "Check that the task does not fail, and that --load prints an ID only after it has submitted that task, " +
+			"and nothing else that looks like one."
+	}
+	return title, words.Advice
+}

@@ -1,0 +1,102 @@
+package tasks
+
+// This file measures how long an interrupted task waits, plans the probes of probes.go, and tells
+// the user what those probes cannot test.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/replica"
+	"github.com/lockproof/lockproof/internal/workload/timing"
+)
+
+// A planner measures an application with tasks, and plans its probes.
+type planner struct{ replica.Planner }
+
+// Explore measures the application, and plans and runs its probes.
+func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
+	e := &planner{replica.Planner{Exploration: exploration}}
+	e.Notify("The measurement takes half a minute, or up to two if a crash loses a task.")
+	if err := e.Measure(ctx, MeasureCrash); err != nil {
+		return err
+	}
+	e.noteUnseenTasks()
+	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
+}
+
+// MeasureCrash is the replica.CrashFunc of this workload. It returns a run in which a replica
+// crashes during a task, and adds to m how long that task waited until it began again. If the task
+// never did, m is marked as permanent.
+func MeasureCrash(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
+) (*executor.Result, error) {
+	s.Probe = &script.Probe{
+		Script:  replica.InTurn,
+		Point:   script.Point{Step: Work},
+		Fault:   fault.Fault{Effect: fault.Crash},
+		Profile: *m,
+	}
+	hit := func(r *executor.Result) bool { return r.Outcome.Status != executor.ProbeNotReached }
+	crash, err := replica.PlayCrash(ctx, play, s, hit)
+	if err != nil {
+		return nil, err
+	}
+	_, wait := Redelivery(crash)
+	m.Takeover = cmp.Or(history.Duration(wait), s.TTL)
+	m.Permanent = wait == 0
+	m.Lease = m.Takeover
+	return crash, nil
+}
+
+// planFaults plans the probes that have a fault, and lists the requests of a claim and of an
+// acknowledgment for the summary.
+func (e *planner) planFaults() {
+	m := e.Profile.Work.Tasks
+	e.AddSupported(Probes(Params(e.Calm.Scenario)))
+	for _, step := range []string{Claim, Ack} {
+		call := workload.Call{Step: step}
+		for _, kind := range Requests(m, step) {
+			op, _, _ := strings.Cut(kind, ":")
+			call.Ops = append(call.Ops, op)
+		}
+		if call.Ops == nil {
+			e.NoteNotTested("faults in the "+step, "no request was seen to belong to it")
+		}
+		e.Calls = append(e.Calls, call)
+	}
+	if declared := e.Subject.Application.TTL; declared > 0 && e.Profile.Takeover.D() > timing.OverdueExpiry(declared.D()) {
+		e.Note("an interrupted task waited for more than twice the --ttl, so the time limits count from that")
+	}
+	if TooShort(m) {
+		e.NoteNotTested("faults during a task", "the tasks are over too soon; let each take 0.3s")
+	}
+	if !e.Profile.Permanent && m.Ends && m.Length < e.Profile.Takeover {
+		e.NoteNotTested("a task that outlasts its lease", "if yours can, do a second run with such a task")
+	}
+}
+
+// noteUnseenTasks tells the user what cannot be checked because the ends of tasks, or their
+// submissions by the load, are not seen.
+func (e *planner) noteUnseenTasks() {
+	m := e.Profile.Work.Tasks
+	if !m.Ends {
+		e.NoteNotTested("whether a task that has begun finishes, and whether one that a fault repeats had finished", "give --done")
+	}
+	if m.Submits == "" {
+		e.NoteNotTested("whether every task begins",
+			"that needs a --load that prints the ID of each task on a line; an ID must contain a digit")
+	}
+	if m.Ignored != "" {
+		e.NoteNotTested(fmt.Sprintf("any task that --load names in a line such as %.80q", m.Ignored),
+			"only lines that match "+m.Submits+" count")
+	}
+}

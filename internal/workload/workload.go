@@ -1,0 +1,126 @@
+// Package workload defines what package explore needs in order to test one kind of subject. A
+// workload measures a subject, plans its probes, plays them, and names what they find. There is one
+// for a lock library, one for an application with a leader, and one for an application with tasks,
+// each in a folder of its own. Package explore does the rest in the same way for all of them: it
+// orders and repeats the probes, and shrinks and groups their failures.
+//
+// A probe (script.Probe) describes one short run with up to two faults. The profile
+// (history.Profile) is what has been measured about the subject, such as the length of its lease.
+// A symptom (verdict.Symptom) is something wrong that the checker has found in the history of a run.
+//
+// Begin reading at [Workload], and go on with [Exploration], through which a workload drives a run.
+//
+// # Adding a workload
+//
+// Make a folder with a type that implements Workload, and add one line to package
+// workload/registry. A type that embeds [Defaults] needs only four methods:
+//
+//	type Workload struct{ workload.Defaults }
+//
+//	func (Workload) Kind() history.Kind            { return "ping" }
+//	func (Workload) Takes(s subjects.Subject) bool { return s.Name == "ping" }
+//
+//	func (Workload) NewPlayer(s workload.Setting) workload.Player {
+//		return workload.PlayFunc(play) // play runs one probe, and returns its history
+//	}
+//
+//	func (Workload) Explore(ctx context.Context, e *workload.Exploration) error {
+//		e.Add(script.Probe{Script: "ping"})
+//		if err := e.Select(nil); err != nil {
+//			return err
+//		}
+//		return e.RunAll(ctx)
+//	}
+//
+// Code that plays a probe only acts and records, and never decides a verdict. To keep it so, only
+// the files workload.go, plan*.go and name*.go of a workload may import this package or read
+// verdicts, which tools/archtest checks.
+package workload
+
+import (
+	"context"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/symptomtext"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A Workload tests one kind of subject. It has no state, so one value serves all runs.
+type Workload interface {
+	// Kind returns the kind of the workload's runs, by which a recorded run finds its workload.
+	Kind() history.Kind
+	// Takes reports whether the workload is the one for a subject.
+	Takes(subjects.Subject) bool
+	// Prepare adds what the workload needs to s, the scenario that all probes of the subject share.
+	Prepare(subject subjects.Subject, s *scenario.Scenario)
+
+	// NewPlayer returns a player for the probes of a subject. The caller must close it.
+	NewPlayer(Setting) Player
+	// Explore measures the subject of e, plans its probes, and has e run them. It returns the
+	// errors of e's methods as they are.
+	Explore(ctx context.Context, e *Exploration) error
+
+	Namer
+}
+
+// A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and a
+// finding is a group of failures that are taken for the same problem.
+type Namer interface {
+	// Name returns the mechanism of the symptom s of the run r.
+	Name(r *executor.Result, s verdict.Symptom) Mechanism
+	// Describe returns the title of a finding that has shrunk to the symptom s of the run r, and
+	// advice on what to do about it. The advice is empty if the title makes that plain.
+	Describe(r *executor.Result, s verdict.Symptom) (title, advice string)
+	// Grouping returns the rules by which the workload's failures are grouped into findings.
+	Grouping() Grouping
+}
+
+// Defaults implements the methods of a Workload for which there is a reasonable default. It is
+// meant to be embedded.
+type Defaults struct{}
+
+// Prepare leaves the scenario as it is.
+func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
+
+// Name blames the fault of the probe and the step in which the fault began, unless the symptom
+// follows from the subject's contract.
+func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
+	if m, ok := ByContract(r, s); ok {
+		return m
+	}
+	return ByFault(*r.Scenario.Probe, s)
+}
+
+// Describe returns the general title and advice for the kind of the symptom.
+func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice string) {
+	words := symptomtext.Describe(s.Kind)
+	return words.Title, words.Advice
+}
+
+// Grouping takes two bugs for the same if they are blamed on the same call.
+func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
+
+// A PlayFunc plays the probe of s, as Player.Play does. It is also the simplest Player: its probes
+// all run in MainLane, and there is nothing to close.
+type PlayFunc func(ctx context.Context, s scenario.Scenario) (*executor.Result, error)
+
+// Play calls f.
+func (f PlayFunc) Play(ctx context.Context, s scenario.Scenario, _ Assignment) (*executor.Result, error) {
+	return f(ctx, s)
+}
+
+// Lane returns MainLane.
+func (PlayFunc) Lane(script.Probe) Lane { return MainLane }
+
+// Workers returns MaxWorkers, which leaves it to the host's load to limit the probes.
+func (PlayFunc) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
+
+// Isolated returns false.
+func (PlayFunc) Isolated() bool { return false }
+
+// Close does nothing.
+func (PlayFunc) Close() error { return nil }
