@@ -3,6 +3,7 @@ package archtest
 import (
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -55,15 +56,16 @@ var layers = []layer{
 	{dir: "internal/executor/call", only: []string{"lock", "history", "locktest/subject", "internal/subjects", "sim", "internal/executor"}},
 	{dir: "internal/executor"},
 	{dir: "internal/workload/random"},
-	{dir: "internal/workload/library", only: []string{"lock", "fault", "internal/wire", "history", "internal/limits", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing"}},
-	{dir: "internal/workload/replica", only: []string{"internal", "fault", "internal/wire", "history", "internal/limits", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
-	{dir: "internal/workload/leader", only: []string{"internal", "fault", "internal/wire", "history", "internal/limits", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing", "internal/workload/replica"}},
-	{dir: "internal/workload/tasks", only: []string{"internal", "fault", "internal/wire", "history", "internal/limits", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing", "internal/workload/replica"}},
+	// This layer has the Workload interface, and every workload that has no line of its own, so that a new
+	// one needs none. workloadProblem has further rules.
+	{dir: "internal/workload", only: []string{"internal", "lock", "fault", "internal/wire", "history", "internal/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/live", "internal/executor", "internal/workload/timing"}},
+	{dir: "internal/workload/library", only: []string{"internal", "lock", "fault", "internal/wire", "history", "internal/limits", "linearizability", "locktest/subject", "internal/subjects", "sim", "internal/executor", "internal/workload/timing", "internal/workload"}},
+	{dir: "internal/workload/registry"},
 	{dir: "internal/explore/finding", only: []string{"history", "linearizability", "internal/executor"}},
 	{dir: "internal/explore/search"},
 	{dir: "internal/explore"},
 	{dir: "internal/workload/apptest"},
-	{dir: "internal/report", only: []string{"internal", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/explore"}, external: true},
+	{dir: "internal/report", only: []string{"internal", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
 	{dir: "locktest"},
 	{dir: "internal/servers", external: true},
 	{dir: "testbed", only: []string{"internal/executor/backend", "internal/servers"}},
@@ -95,11 +97,15 @@ var companions = map[string][]string{
 }
 
 // inTree reports whether dir is in a tree that layer.only names. There, "internal" stands for
-// the small helpers alone, and not for the layers that share their folder. The name of a public
-// package also stands for its companions.
+// the small helpers alone, and not for the layers that share their folder. Likewise,
+// "internal/workload" stands for that one package. The name of a public package also stands for its
+// companions.
 func inTree(dir, tree string) bool {
 	if tree == "internal" {
 		return layerOf(dir) == layerOf("internal")
+	}
+	if tree == "internal/workload" {
+		return dir == tree
 	}
 	if slices.Contains(companions[tree], dir) {
 		return true
@@ -140,6 +146,8 @@ func importProblem(s *source, imported string) string {
 		if !l.external {
 			return fmt.Sprintf("%s must not import the third-party package %s", l.dir, imported)
 		}
+	case workloadProblem(s, dir) != "":
+		return workloadProblem(s, dir)
 	case layerOf(dir) == from:
 		if l.dir == "backends" && !within(dir, s.dir()) {
 			return "a backend must not import another backend"
@@ -148,6 +156,34 @@ func importProblem(s *source, imported string) string {
 		return fmt.Sprintf("%s imports upward: %s", l.dir, dir)
 	case l.only != nil && !slices.ContainsFunc(l.only, func(tree string) bool { return inTree(dir, tree) }):
 		return fmt.Sprintf("%s must not import %s, only %v", l.dir, dir, l.only)
+	}
+	return ""
+}
+
+// isWorkload reports whether dir is the folder of a workload for probes, or package replica, on which
+// some of them build.
+func isWorkload(dir string) bool {
+	i := layerOf(dir)
+	return dir != "internal/workload" && i >= 0 && (layers[i].dir == "internal/workload" || layers[i].dir == "internal/workload/library")
+}
+
+// mayReadVerdicts matches the names of the files in which a workload plans its probes and names their
+// failures. All its other files play probes.
+var mayReadVerdicts = regexp.MustCompile(`^(workload|plan|name)(_\w+)?\.go$`)
+
+// workloadProblem returns why the rules for workloads forbid s to import our package dir, or "".
+func workloadProblem(s *source, dir string) string {
+	judges := dir == "internal/workload" || inTree(dir, "linearizability")
+	switch {
+	case isWorkload(dir) && (within(s.dir(), "internal/explore") || s.dir() == "internal/workload"):
+		return "only the interface of a workload may be known here, not " + dir
+	case !isWorkload(s.dir()):
+	case isWorkload(dir) && dir != "internal/workload/replica" && !within(dir, s.dir()):
+		return "a workload must not import another workload"
+	case dir == "linearizability":
+		return "a workload must leave checking to workload.Judge"
+	case judges && !mayReadVerdicts.MatchString(path.Base(s.path)):
+		return "code that plays a probe must not judge it; only workload.go, plan*.go and name*.go may import " + dir
 	}
 	return ""
 }
@@ -184,6 +220,14 @@ func TestImportsFindsViolations(t *testing.T) {
 		{"internal/servers/x.go", module + "/internal/workload/bench", "upward"},
 		{"internal/workload/bench/x.go", module + "/cmd/internal/cli", "commands"},
 		{"cmd/lockbench/x.go", module + "/cmd/locksim", "commands"},
+		{"internal/explore/x.go", module + "/internal/workload/library", "only the interface"},
+		{"internal/explore/x.go", module + "/internal/workload/replica", "only the interface"},
+		{"internal/workload/x.go", module + "/internal/workload/leader", "only the interface"},
+		{"internal/workload/tasks/plan.go", module + "/internal/workload/leader", "another workload"},
+		{"internal/workload/tasks/plan.go", module + "/internal/explore", "upward"},
+		{"internal/workload/leader/plan.go", module + "/linearizability", "workload.Judge"},
+		{"internal/workload/library/play.go", module + "/linearizability/verdict", "must not judge"},
+		{"internal/workload/ping/play.go", module + "/internal/workload", "must not judge"},
 		{"attic/x.go", "fmt", "no layer"},
 	} {
 		text := fmt.Sprintf("package %s\n\nimport _ %q\n", path.Base(path.Dir(c.file)), c.imported)
