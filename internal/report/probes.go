@@ -174,7 +174,9 @@ func probesHash(s *explore.Summary) string {
 		return ""
 	}
 	h := fnv.New64a()
-	values := []any{s.Scenario}
+	settings := s.Scenario
+	settings.Kind = "" // it follows from the subject
+	values := []any{settings}
 	for _, r := range s.Probes {
 		values = append(values, r.Scenario.Probe.Name(), r.TraceHash)
 	}

@@ -33,7 +33,7 @@ type Scenario struct {
 	Schema string `json:"schema"`
 	// Kind says which workload plays the run, and is copied to the header of its history.
 	// WithDefaults makes it history.KindRandom, and ForProbes makes it a kind of probe.
-	Kind history.Kind `json:"kind"`
+	Kind history.Kind `json:"kind,omitzero"`
 	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
 	// OtherSubject, if not empty, names a second lock. The odd-numbered clients (c1, c3 and so on)
