@@ -270,7 +270,7 @@ var (
 	myCredential   = regexp.MustCompile(`(?is)(identified\s|passw).*`)
 	myLockFunction = regexp.MustCompile(`(?i)\b(GET_LOCK|RELEASE_LOCK|RELEASE_ALL_LOCKS|IS_FREE_LOCK|IS_USED_LOCK)\s*\(`)
 	// mySettings matches the queries with which drivers learn about the server.
-	mySettings = regexp.MustCompile(`(?i)^SELECT (faulttable.Describe@|VERSION\(\)$|DATABASE\(\)$)`)
+	mySettings = regexp.MustCompile(`(?i)^SELECT (@@|VERSION\(\)$|DATABASE\(\)$)`)
 )
 
 // request describes the statement, with its parameters in place of their placeholders. A function on

@@ -45,7 +45,7 @@ func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Pro
 				"--max-connections=1000", "--init-file="+initFile)
 		},
 		ping: func(ctx context.Context, address string, _ *childProcess) (string, error) {
-			reply, err := queryMariaDB(ctx, address, "SELECT faulttable.Describe@version, faulttable.Describe@datadir")
+			reply, err := queryMariaDB(ctx, address, "SELECT @@version, @@datadir")
 			if err == nil && !strings.Contains(reply, filepath.Base(dir.Path())) {
 				err = errPortTaken
 			}
