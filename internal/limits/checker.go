@@ -30,7 +30,7 @@ const (
 // correct lock may lose a lease. A holder that renews two thirds into its lease has only the last
 // third to spare. The checker, the workloads and package explore all use this threshold to decide
 // whether a stall may explain what happened to a lease.
-func LongStall(ttl time.Duration) time.Duration { return ttl / 3 }
+func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
 // RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. If the
 // host stalls for longer during a call, the stall may have made a request of that call time out.

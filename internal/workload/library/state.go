@@ -121,7 +121,7 @@ func (p *player) mustSignalLoss() bool {
 }
 
 // starved reports whether the host has stalled during this probe for long enough to cost a lease.
-func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.scenario.TTL.D()) }
+func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
 // hit reports whether the client has crashed or been hit by a fault. A fault of the store hits all
 // clients, and any other fault only the victim.
