@@ -66,6 +66,9 @@ func (p *Params) validateKind() error {
 		return fmt.Errorf("kind %q contradicts the rest of the header, which must have %s", p.Kind, needs)
 	case p.Kind.IsProbe() && p.Profile == nil:
 		return fmt.Errorf("unknown kind %q: a history without a profile must be of kind %q", p.Kind, KindRandom)
+	case !known && p.Kind != "" && p.Contract.Delivery != "":
+		// Otherwise a misspelled kind would turn off the rules for tasks.
+		return fmt.Errorf("unknown kind %q: a probe with contract.delivery must be of kind %q", p.Kind, KindTasks)
 	}
 	return nil
 }

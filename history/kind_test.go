@@ -28,6 +28,7 @@ func TestKindOfHeader(t *testing.T) {
 		{fields: `,"kind":"further"` + profile, want: "further", probe: true},
 		{fields: `,"kind":"further"` + work, want: "further", probe: true, replicas: true},
 		{fields: `,"kind":"further"`, err: `unknown kind "further"`},
+		{fields: `,"kind":"task"` + work + delivery, err: `must be of kind "tasks"`},
 		{fields: `,"kind":"random"` + profile, err: `kind "random" contradicts`},
 		{fields: `,"kind":"library"`, err: `kind "library" contradicts`},
 		{fields: `,"kind":"library"` + work, err: `kind "library" contradicts`},
@@ -42,5 +43,16 @@ func TestKindOfHeader(t *testing.T) {
 			t.Errorf("%s: got kind %q, probe %t, replicas %t; want %q, %t, %t",
 				c.fields, p.Kind, p.Kind.IsProbe(), p.HasReplicas(), c.want, c.probe, c.replicas)
 		}
+	}
+}
+
+func TestKindFollowsSet(t *testing.T) {
+	p := history.Params{Profile: &history.Profile{Work: history.Work{Every: 1}}}
+	p.InferKind()
+	if err := p.Set("contract.delivery", "at-least-once"); err != nil || p.Kind != history.KindTasks {
+		t.Errorf("got kind %q and the error %v, want %q", p.Kind, err, history.KindTasks)
+	}
+	if err := p.Set("kind", "leader"); err == nil {
+		t.Error("a kind that contradicts the header was accepted")
 	}
 }

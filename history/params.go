@@ -169,7 +169,7 @@ func (p *Params) UnmarshalJSON(b []byte) error {
 //
 // Setting ttl or max_clock_drift_ppm also updates ShortestLease and ShortestHold if they had
 // the values of LeasePromises, or were Forever and the lock now has a ttl. Other promises are
-// unchanged.
+// unchanged. Likewise, Kind follows a change of the fields that imply it.
 func (p *Params) Set(name, value string) error {
 	// Build a JSON object that has only this field, and decode it into a copy of p.
 	text := value
@@ -183,8 +183,15 @@ func (p *Params) Set(name, value string) error {
 	if p.Profile != nil {
 		changed.Profile = new(*p.Profile)
 	}
+	kindFollows := p.Kind == p.impliedKind()
+	if kindFollows {
+		changed.Kind = ""
+	}
 	if err := changed.UnmarshalJSON([]byte(text)); err != nil {
 		return fmt.Errorf("%s=%s: %w", name, value, err)
+	}
+	if kindFollows {
+		changed.InferKind()
 	}
 	// Let the promises that were derived from the old lease follow the new lease.
 	if name == "ttl" || name == "max_clock_drift_ppm" {
