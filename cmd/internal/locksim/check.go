@@ -80,7 +80,11 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	if err != nil {
 		return report.Section{}, fmt.Errorf("%s: %w", path, err)
 	}
-	r.Params, r.History = read.params, read.events
+	if r.Scenario.Kind.IsProbe() && !read.params.Kind.IsProbe() {
+		return report.Section{}, fmt.Errorf("%s: the folder is that of a probe, but this history is not; give the file instead of the folder", path)
+	}
+	r.Params = read.params
+	r.History = read.events
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
