@@ -76,6 +76,12 @@ func TestChild(t *testing.T) {
 		locktest.Run(t, reference.Subject().Spec, locktest.Faults("none"), locktest.Turns(-time.Second, 0))
 	case "too many locks":
 		locktest.Run(t, reference.Subject().Spec, locktest.Faults("none"), locktest.Locks(2000))
+	case "no seeds":
+		locktest.Run(t, reference.Subject().Spec, locktest.Seeds(0), locktest.Faults("none"))
+	case "empty plan":
+		locktest.Run(t, reference.Subject().Spec, locktest.Plan(nil), locktest.Seeds(1), locktest.Faults("none"))
+	case "server as sim":
+		locktest.Run(t, reference.Subject().Spec, locktest.OnServer("sim", "127.0.0.1:1"), locktest.Faults("none"))
 	case "no command":
 		locktest.RunProgram(t, nil, locktest.On("none"))
 	case "no program":
@@ -191,6 +197,9 @@ func TestMisconfiguredTestFails(t *testing.T) {
 		"workload value": "is not a percentage",
 		"negative hold":  "hold_max -1s",
 		"too many locks": "locks 2000",
+		"no seeds":       "Seeds: 0 is not positive",
+		"empty plan":     "the plan is empty",
+		"server as sim":  `"sim" is the name of the simulator`,
 		"no command":     "the command is empty",
 		"no program":     "exec:./no-such-program",
 	} {

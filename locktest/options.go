@@ -12,8 +12,7 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// An Option configures [Run] or [RunProgram]. If an option is given twice, the later one counts.
-// A value that is out of range fails the test.
+// An Option configures [Run] or [RunProgram]. A value that is out of range fails the test.
 type Option func(*config)
 
 // config is the result of a test's options.
@@ -44,14 +43,38 @@ func edit(f func(*scenario.Scenario)) Option {
 	return func(c *config) { c.edits = append(c.edits, f) }
 }
 
+// positive returns option if the argument of the option with that name is positive, and otherwise an
+// option that fails the test.
+func positive[T int | time.Duration](name string, argument T, option Option) Option {
+	if argument <= 0 {
+		return invalid("%s: %v is not positive", name, argument)
+	}
+	return option
+}
+
+// invalid returns an option that fails the test with a message.
+func invalid(format string, args ...any) Option {
+	return func(c *config) { c.err = cmp.Or(c.err, fmt.Errorf("locktest: "+format, args...)) }
+}
+
 // Seeds sets the number of seeds per subtest. The default is 200, or 1 with [On]. With
 // -short, a tenth of the seeds run, but no fewer than 20.
-func Seeds(n int) Option { return func(c *config) { c.seeds, c.budget = n, 0 } }
+func Seeds(n int) Option {
+	return positive("Seeds", n, func(c *config) {
+		c.seeds = n
+		c.budget = 0
+	})
+}
 
 // Budget runs each subtest for d instead of for a number of seeds. The speed of the host
 // then affects how many seeds run, but not the outcome of any seed. The probes are
 // not limited: there is a fixed number of them, and all of them run.
-func Budget(d time.Duration) Option { return func(c *config) { c.seeds, c.budget = 0, d } }
+func Budget(d time.Duration) Option {
+	return positive("Budget", d, func(c *config) {
+		c.seeds = 0
+		c.budget = d
+	})
+}
 
 // Faults selects the subtests, one per argument. Each is a list in the syntax of
 // the flag --faults of locksim: "all", "none", groups such as "clock", or kinds such as
@@ -91,12 +114,15 @@ func On(name string) Option {
 }
 
 // OnServer is like [On], for a server that is already running, for example because the test has
-// started it. name is used only in reports. address is the server's host:port, and more has the
+// started it. name stands for the server in reports. address is the server's host:port, and more has the
 // addresses of further servers, for a lock that uses several.
 //
 // The lock must make its own connections (see [subject.Server]). The server is never stopped, and
 // the keys that the lock writes are not removed.
 func OnServer(name, address string, more ...string) Option {
+	if name != "" && scenario.Simulated(name) {
+		return invalid("OnServer: %q is the name of the simulator", name)
+	}
 	return func(c *config) {
 		c.backendName = name
 		c.backend = new(backend.Server(name, address, more...))
@@ -123,21 +149,27 @@ func Settings(settings subject.Settings) Option {
 
 // Clients sets the number of clients of a random run, from 1 to 256. The default is 5, or 3 with
 // [On].
-func Clients(n int) Option { return edit(func(s *scenario.Scenario) { s.Clients = n }) }
+func Clients(n int) Option {
+	return positive("Clients", n, edit(func(s *scenario.Scenario) { s.Clients = n }))
+}
 
 // Locks sets the number of distinct locks that the clients of a random run use, from 1 to 1024. The
 // default is 1.
-func Locks(n int) Option { return edit(func(s *scenario.Scenario) { s.Locks = n }) }
+func Locks(n int) Option {
+	return positive("Locks", n, edit(func(s *scenario.Scenario) { s.Locks = n }))
+}
 
 // Duration sets for how long a random run injects faults. The default is two minutes of simulated
 // time, or 12s with [On].
 func Duration(d time.Duration) Option {
-	return edit(func(s *scenario.Scenario) { s.Duration = scenario.Duration(d) })
+	return positive("Duration", d, edit(func(s *scenario.Scenario) { s.Duration = scenario.Duration(d) }))
 }
 
 // Liveness sets for how long a random run goes on after its faults have ended, as a multiple of the
 // TTL, from 3 to 1000. The lock must make progress in that time. The default is 6.
-func Liveness(ttls int) Option { return edit(func(s *scenario.Scenario) { s.LivenessTTLs = ttls }) }
+func Liveness(ttls int) Option {
+	return positive("Liveness", ttls, edit(func(s *scenario.Scenario) { s.LivenessTTLs = ttls }))
+}
 
 // Turns sets the longest time for which a client of a random run holds the lock, and the longest
 // time for which it waits ("thinks") before its next acquire. The actual times are drawn for each
@@ -156,17 +188,15 @@ func Turns(hold, think time.Duration) Option {
 // values of the flag --workload of locksim, which "locksim list workload" describes. For example,
 // Workload("parallel", "0%") keeps a client from using its Locker from several goroutines.
 func Workload(name, value string) Option {
+	settings := scenario.WorkloadSettings()
+	i := slices.IndexFunc(settings, func(s scenario.WorkloadSetting) bool { return s.Name == name })
+	if i < 0 {
+		return invalid("Workload: unknown setting %q; see locksim list workload", name)
+	}
+	if err := settings[i].Set(new(scenario.Workload), value); err != nil {
+		return invalid("Workload %s: %w", name, err)
+	}
 	return func(c *config) {
-		settings := scenario.WorkloadSettings()
-		i := slices.IndexFunc(settings, func(s scenario.WorkloadSetting) bool { return s.Name == name })
-		if i < 0 {
-			c.err = cmp.Or(c.err, fmt.Errorf("locktest: Workload: unknown setting %q; see locksim list workload", name))
-			return
-		}
-		if err := settings[i].Set(new(scenario.Workload), value); err != nil {
-			c.err = cmp.Or(c.err, fmt.Errorf("locktest: Workload %s: %w", name, err))
-			return
-		}
 		c.holdGiven = c.holdGiven || name == "hold"
 		c.workloadEdits = append(c.workloadEdits, func(w *scenario.Workload) {
 			_ = settings[i].Set(w, value) // the value was accepted above
@@ -177,4 +207,9 @@ func Workload(name, value string) Option {
 // Plan gives every random run these faults, instead of faults that are drawn from its seed. The
 // target of a fault is the index of a client, and every fault must end within [Duration]. With a
 // plan, the probes run only if [Faults] selects them.
-func Plan(plan fault.Plan) Option { return edit(func(s *scenario.Scenario) { s.Plan = plan }) }
+func Plan(plan fault.Plan) Option {
+	if len(plan) == 0 {
+		return invalid(`Plan: the plan is empty; for runs without faults, use Faults("none")`)
+	}
+	return edit(func(s *scenario.Scenario) { s.Plan = plan })
+}
