@@ -57,7 +57,7 @@
 // Probes add:
 //
 //	library       the subject's description of itself
-//	bounds        how far the run was exhaustive (probe.Coverage)
+//	bounds        how far the run was exhaustive (workload.Coverage)
 //	contract      what the lock declares (history.Contract)
 //	profile       what was measured without faults (history.Profile)
 //	calls[]       step, ops[]: the requests of each call without faults

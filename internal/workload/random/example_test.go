@@ -12,7 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/random"
 )
 
-// Real backends are passed in: one from package backend, or your own.
+// Real backends are passed in: one from package backend or from package servers.
 func ExampleRun() {
 	s := scenario.Scenario{
 		Backend: "memory", Clients: 2, TTL: scenario.Duration(200 * time.Millisecond), Duration: scenario.Duration(time.Second), LivenessTTLs: 3,
