@@ -65,7 +65,7 @@ func (p *Params) validateKind() error {
 	case known && p.Kind != p.impliedKind():
 		return fmt.Errorf("kind %q contradicts the rest of the header, which must have %s", p.Kind, needs)
 	case p.Kind.IsProbe() && p.Profile == nil:
-		return fmt.Errorf("unknown kind %q: a history without a profile must be of kind %q", p.Kind, KindRandom)
+		return fmt.Errorf("kind %q stands for a probe, so the history needs a profile; only kind %q has none", p.Kind, KindRandom)
 	case !known && p.Kind != "" && p.Contract.Delivery != "":
 		// Otherwise a misspelled kind would turn off the rules for tasks.
 		return fmt.Errorf("unknown kind %q: a probe with contract.delivery must be of kind %q", p.Kind, KindTasks)

@@ -27,7 +27,7 @@ func TestKindOfHeader(t *testing.T) {
 		{fields: `,"kind":"leader"` + work, want: history.KindLeader, probe: true, replicas: true},
 		{fields: `,"kind":"further"` + profile, want: "further", probe: true},
 		{fields: `,"kind":"further"` + work, want: "further", probe: true, replicas: true},
-		{fields: `,"kind":"further"`, err: `unknown kind "further"`},
+		{fields: `,"kind":"further"`, err: "needs a profile"},
 		{fields: `,"kind":"task"` + work + delivery, err: `must be of kind "tasks"`},
 		{fields: `,"kind":"random"` + profile, err: `kind "random" contradicts`},
 		{fields: `,"kind":"library"`, err: `kind "library" contradicts`},
