@@ -156,7 +156,7 @@ func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
 // that hold no lease, because after a fault an acquire may still be waiting where the sequence
 // expects it to hold the lock.
 func (p *player) call(op history.Op, set ...*executor.Acquisition) {
-	set = filter(holding, set)
+	set = where(set, holding)
 	p.begin(op, set...)
 	p.finish(set...)
 }
@@ -207,7 +207,7 @@ func (p *player) fill() {
 		return
 	}
 	for client := script.Roles; client < p.scenario.Clients; client++ {
-		p.release(filter(func(a *executor.Acquisition) bool { return a.Status().Client == client }, p.all)...)
+		p.release(where(p.all, func(a *executor.Acquisition) bool { return a.Status().Client == client })...)
 		p.acquire(client)
 	}
 }

@@ -42,7 +42,7 @@ func (p *player) challengeAll() {
 		try(0, false)
 	}
 	// Only an exclusive holder excludes a shared try.
-	if holders := filter(p.current, p.ofRoles); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
+	if holders := where(p.ofRoles, p.current); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
 		try(0, true)
 	}
 	// The victim may also hold the second lock.

@@ -12,11 +12,6 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// where returns a new slice with the elements of all of which keep is true.
-func where[T any](all []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
-}
-
 // ofScript returns the runs of the script with the given name.
 func ofScript(runs []*executor.Result, name string) []*executor.Result {
 	return where(runs, func(r *executor.Result) bool { return r.Scenario.Probe.Script == name })

@@ -84,7 +84,7 @@ func (p *player) contend() {
 	// request on another connection. The delayed request is meant to arrive while another client
 	// holds the lock, so the victim then releases.
 	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
-		held := filter(holding, p.of[victim])
+		held := where(p.of[victim], holding)
 		p.wait(p.brief(), none(busy, held...))
 		if some(holding, held) && !some(busy, held) {
 			p.releaseWithin(p.brief(), held...)
@@ -105,7 +105,7 @@ func (p *player) contend() {
 // freed it.
 func (p *player) goOn() {
 	p.settle()
-	if held := filter(holding, p.of[contender]); len(held) > 0 {
+	if held := where(p.of[contender], holding); len(held) > 0 {
 		p.challenge(held...)
 	}
 	p.contend()
@@ -186,7 +186,7 @@ func (p *player) cancel(limit time.Duration) {
 // reply is still in flight: a release if it holds the lock, and otherwise an acquire.
 func (p *player) overlap() {
 	p.release(p.of[contender]...)
-	if held := filter(holding, p.of[victim]); len(held) > 0 {
+	if held := where(p.of[victim], holding); len(held) > 0 {
 		p.releaseWithin(p.brief(), held...)
 		p.heal()
 		p.settle()

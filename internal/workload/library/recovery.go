@@ -21,7 +21,7 @@ import (
 func (p *player) recoverWith(continuation script.Sequence) {
 	// If the fault fired during a challenge, the observer may have been granted the lock, and the
 	// halted player did not release it.
-	p.release(filter(holding, p.of[observer])...)
+	p.release(where(p.of[observer], holding)...)
 	if len(continuation) > 0 {
 		p.continueWith(continuation)
 	}
@@ -52,7 +52,7 @@ func (p *player) continueWith(s script.Sequence) {
 	}
 	// If the victim has a new lease beside a stale one, the remains of the stale lease must not end
 	// the new one.
-	if again := filter(p.current, p.of[victim]); len(again) > 0 && some(p.stale, p.of[victim]) {
+	if again := where(p.of[victim], p.current); len(again) > 0 && some(p.stale, p.of[victim]) {
 		p.keep(again...)
 	}
 	p.releaseAgingRival()
@@ -85,12 +85,12 @@ func (p *player) resolve() {
 		p.challenge()
 	}
 	// If another client has been granted the lock since, the victim now acts on its old leases.
-	if stale := filter(p.superseded, filter(holding, p.of[victim])); len(stale) > 0 {
+	if stale := where(where(p.of[victim], holding), p.superseded); len(stale) > 0 {
 		p.releaseStale(stale)
 	}
 	p.step(script.StepRecover, func() {
 		p.release(p.of[contender]...)
-		p.release(filter(granted, p.of[victim])...)
+		p.release(where(p.of[victim], granted)...)
 		p.handOn()
 	})
 }
@@ -171,7 +171,7 @@ func (p *player) handOn() {
 			p.finish(own...)
 			next = p.start(observer, blocking)
 		}
-		p.release(filter(holding, own)...)
+		p.release(where(own, holding)...)
 	}
 	p.awaitTakeover(next)
 	// A lock that never expires stays taken after a failed release, until the holder repeats the

@@ -21,7 +21,7 @@ import (
 // keep the lock again, if they acquired it in s.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
-	p.releaseOrRepeat(filter(p.stale, p.ofRoles)...)
+	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
 	p.step(script.StepEnding, p.drain)
 	// A fault that has stayed armed through the ending will not fire any more.
 	p.disarm()
@@ -146,7 +146,7 @@ func (p *player) drain() {
 		p.awaitNext()
 		p.letWaitersErr()
 		var newest *executor.Acquisition
-		if held := filter(holding, p.ofRoles); len(held) > 0 {
+		if held := where(p.ofRoles, holding); len(held) > 0 {
 			newest = slices.MaxFunc(held, func(a, b *executor.Acquisition) int {
 				return cmp.Compare(a.Times().Granted, b.Times().Granted)
 			})
@@ -167,7 +167,7 @@ func (p *player) drain() {
 // does not wait once the fault has fired, because the lock may then stay taken for a while.
 func (p *player) awaitNext() {
 	if !p.first.fired() && !some(p.current, p.ofRoles) && some(waiting, p.ofRoles) {
-		p.awaitGrant(filter(waiting, p.ofRoles)...)
+		p.awaitGrant(where(p.ofRoles, waiting)...)
 	}
 }
 
@@ -198,7 +198,7 @@ func (p *player) pass() {
 	// A fixed lease expires meanwhile. A waiter takes the lock over, or the observer if nobody
 	// waits, and the time of that grant shows when the lease ended.
 	if p.fixed() {
-		waiters := filter(waiting, p.ofRoles)
+		waiters := where(p.ofRoles, waiting)
 		p.awaitTakeover(waiters...)
 		if !some(open, waiters) && !some(open, p.of[observer]) {
 			p.acquireFor(p.Expiry)

@@ -60,9 +60,9 @@ func none(is func(*executor.Acquisition) bool, set ...*executor.Acquisition) fun
 	return func() bool { return !some(is, set) }
 }
 
-// filter returns a new slice with the acquires of the set of which the predicate is true.
-func filter(is func(*executor.Acquisition) bool, set []*executor.Acquisition) []*executor.Acquisition {
-	return slices.DeleteFunc(slices.Clone(set), func(a *executor.Acquisition) bool { return !is(a) })
+// where returns a new slice with the elements of all of which keep is true.
+func where[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
 }
 
 // fixed reports whether the lock's leases are fixed: the library does not renew them in the
