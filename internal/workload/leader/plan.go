@@ -31,13 +31,12 @@ type planner struct{ replica.Planner }
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
 	e := &planner{replica.Planner{Exploration: exploration}}
-	if err := e.Measure(ctx, MeasureCrash); err != nil {
+	if err := e.MeasureApplication(ctx, MeasureCrash); err != nil {
 		return err
 	}
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
-	// A run that ends early may still get a summary, which then needs these notes too.
+	// A run that ends early may still get a summary, which then needs this note too.
 	e.noteNoTakeover()
-	e.noteFailsIfHeld()
 	return err
 }
 
@@ -300,15 +299,5 @@ func (e *planner) noteNoTakeover() {
 	}
 	if len(faults) > 0 {
 		e.NoteNotTested("a takeover during "+strings.Join(faults, ", "), "no standby took over, so no two replicas could overlap")
-	}
-}
-
-// noteFailsIfHeld tells the user if any probe has taken the failure of a replica for the program's
-// way to say that the lock is held.
-func (e *planner) noteFailsIfHeld() {
-	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
-	if slices.ContainsFunc(e.Plan(), assumed) {
-		e.Note("the program is assumed to exit with an error if the lock is held, " +
-			"so a replica that fails before it works is not reported")
 	}
 }

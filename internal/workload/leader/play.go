@@ -57,7 +57,7 @@ func Play(
 // replica.Params. If the lease is unknown, the TTL is s.TTL, or the measured time of a takeover if
 // that is longer.
 func Params(s scenario.Scenario) history.Params {
-	return replica.Params(s, max(s.TTL, s.Probe.Profile.Takeover))
+	return replica.Params(history.KindLeader, s, max(s.TTL, s.Probe.Profile.Takeover))
 }
 
 // A group is the replicas of one probe of an application with a leader. Its methods make up the

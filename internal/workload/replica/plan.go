@@ -81,8 +81,8 @@ func PlayCrash(
 	return r, err
 }
 
-// A Planner has what the explorations of all applications do alike. A workload calls Measure, and
-// then Run.
+// A Planner has what the explorations of all applications do alike. A workload calls
+// MeasureApplication, and then Run.
 type Planner struct {
 	*workload.Exploration
 	// Calm is the run without a fault.
@@ -94,8 +94,8 @@ type Planner struct {
 	crash *executor.Result
 }
 
-// Measure measures the application as the function Measure does, and sets the profile.
-func (e *Planner) Measure(ctx context.Context, measureCrash CrashFunc) (err error) {
+// MeasureApplication measures the application as the function Measure does, and sets the profile.
+func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc) (err error) {
 	play := func(s scenario.Scenario) (*executor.Result, error) {
 		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Samples: 1})
 		if err == nil && s.Probe.HasFault() {
@@ -114,6 +114,8 @@ func (e *Planner) Measure(ctx context.Context, measureCrash CrashFunc) (err erro
 // Run plans the two probes without a fault, calls planFaults to plan the others, and runs them all.
 // lease is the TTL with which the probes are checked, for an estimate of how long they take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
+	// A run that ends early may still get a summary, which then needs this note too.
+	defer e.noteFailsIfHeld()
 	if e.crash == nil {
 		e.Adopt(e.Calm)
 		e.Incomplete = "no fault was injected, since the replicas fail without one"
@@ -137,6 +139,17 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	e.Notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
 		humanize.Counted(probes, "probe"), (waves * each).Round(10*time.Second)))
 	return e.RunAll(ctx)
+}
+
+// noteFailsIfHeld adds a note if any probe was checked with a profile that has Work.FailsIfHeld set,
+// whether or not a replica failed in that probe. The flag makes the checker excuse a replica that
+// fails before it has worked.
+func (e *Planner) noteFailsIfHeld() {
+	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
+	if slices.ContainsFunc(e.Plan(), assumed) {
+		e.Note("the program is assumed to exit with an error if the lock is held, " +
+			"so a replica that fails before it works is not reported")
+	}
 }
 
 // adoptViolations counts the runs of the measurement that have a violation as runs of their probes.

@@ -240,12 +240,12 @@ func (g *Group) record() (*executor.Result, error) {
 
 // Params returns the parameters with which the history of the probe s.Probe is checked, except for
 // those that only the run itself can give, such as its end and its stalls. Each workload builds its
-// own Params on this function.
+// own Params on this function, and passes its own kind.
 //
 // The TTL is the lease that the program's requests state, or else the lease that the user declared
 // with --ttl. If neither is known, the contract declares no lease, and the TTL serves only to scale
 // the probe's waits and time limits. It is then ttl, the workload's substitute for the lease.
-func Params(s scenario.Scenario, ttl history.Duration) history.Params {
+func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}
 	switch {
@@ -257,7 +257,7 @@ func Params(s scenario.Scenario, ttl history.Duration) history.Params {
 		contract.Lease = history.Renewed
 	}
 	return history.Params{
-		Kind:           s.Kind,
+		Kind:           kind,
 		TTL:            ttl.D(),
 		Contract:       contract,
 		Clients:        script.Roles,

@@ -26,7 +26,7 @@ type planner struct{ replica.Planner }
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
 	e := &planner{replica.Planner{Exploration: exploration}}
 	e.Notify("The measurement takes half a minute, or up to two if a crash loses a task.")
-	if err := e.Measure(ctx, MeasureCrash); err != nil {
+	if err := e.MeasureApplication(ctx, MeasureCrash); err != nil {
 		return err
 	}
 	e.noteUnseenTasks()

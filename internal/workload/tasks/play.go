@@ -59,7 +59,7 @@ func Play(
 // task waited until it began again, is no estimate of the lease, because a queue may take much longer
 // to hand the task out again.
 func Params(s scenario.Scenario) history.Params {
-	p := replica.Params(s, s.TTL)
+	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
 	return p
 }
