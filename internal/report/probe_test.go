@@ -36,7 +36,7 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 
 func newProbeScript(step string, index int, f fault.Effect, status executor.ProbeStatus) *probeScript {
 	s := scenario.Scenario{Subject: "exec:python3 mylock.py", Backend: "redis", TTL: scenario.Duration(time.Second), Clients: 3, Locks: 2, Processes: true}.WithDefaults()
-	s = s.ForProbes()
+	s.Kind = history.KindLibrary
 	s.Probe = &script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: step, Index: index}}
 	s.Probe.Fault.Effect, s.Probe.Fault.Nth = f, min(index, 1)
 	if index > 0 && !s.Probe.Fault.AtRequest() {

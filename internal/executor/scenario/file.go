@@ -37,9 +37,22 @@ func Decode(b []byte) (Scenario, error) {
 	switch {
 	case s.Kind != "":
 	case s.Probe != nil:
-		s = s.ForProbes()
+		s.Kind = s.impliedProbeKind()
 	default:
 		s.Kind = history.KindRandom
 	}
 	return s, s.Validate()
+}
+
+// impliedProbeKind returns the kind of a probe whose file was written before scenarios stated their
+// kind. Only three kinds of probes existed then. The kind of a new probe is chosen by package
+// workload/registry.
+func (s Scenario) impliedProbeKind() history.Kind {
+	switch {
+	case s.Application == nil:
+		return history.KindLibrary
+	case s.Application.Task == "":
+		return history.KindLeader
+	}
+	return history.KindTasks
 }

@@ -32,7 +32,7 @@ type Scenario struct {
 	// Schema identifies the format of the file. It must equal the constant Schema.
 	Schema string `json:"schema"`
 	// Kind says which workload plays the run, and is copied to the header of its history.
-	// WithDefaults makes it history.KindRandom, and ForProbes makes it a kind of probe.
+	// WithDefaults makes it history.KindRandom, and package workload/registry chooses it for a probe.
 	Kind history.Kind `json:"kind,omitzero"`
 	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
@@ -172,20 +172,6 @@ func (s Scenario) WithDefaults() Scenario {
 			s.Workload.Data = 1000
 			s.Workload.Spread = 0
 		}
-	}
-	return s
-}
-
-// ForProbes returns s with the Kind of the probes that suit its subject. If the subject is an
-// application, s.Application must be set.
-func (s Scenario) ForProbes() Scenario {
-	switch {
-	case s.Application == nil:
-		s.Kind = history.KindLibrary
-	case s.Application.Task == "":
-		s.Kind = history.KindLeader
-	default:
-		s.Kind = history.KindTasks
 	}
 	return s
 }

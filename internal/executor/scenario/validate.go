@@ -137,7 +137,7 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 
 // validateProbe checks s.Probe, and that the rest of the scenario suits s.Kind.
 func (s Scenario) validateProbe() error {
-	// ForProbes chooses among these kinds. A further kind of probe may suit any subject.
+	// Each of these kinds suits only one sort of subject. A further kind of probe may suit any subject.
 	builtIn := []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks}
 	switch {
 	case !s.Kind.IsProbe() && s.Probe != nil:
@@ -148,8 +148,8 @@ func (s Scenario) validateProbe() error {
 		return nil
 	case s.Probe == nil:
 		return fmt.Errorf("kind %q is not %q, so the scenario needs a probe", s.Kind, history.KindRandom)
-	case slices.Contains(builtIn, s.Kind) && s.Kind != s.ForProbes().Kind:
-		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.ForProbes().Kind)
+	case slices.Contains(builtIn, s.Kind) && s.Kind != s.impliedProbeKind():
+		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.impliedProbeKind())
 	case s.Application != nil:
 		// The probe's script is not checked here, because the scripts for applications are defined
 		// in internal/workload.

@@ -24,6 +24,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/internal/workload/leader"
+	"github.com/lockproof/lockproof/internal/workload/registry"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 	"github.com/lockproof/lockproof/internal/worklog"
@@ -51,12 +52,14 @@ func (c FailoverConfig) validateApplication() error {
 	)
 }
 
-// applicationFuncs returns the functions with which the application's workload plays a probe and
+// applicationFuncs returns the functions with which the workload of the given kind plays a probe and
 // measures a crash.
-func (c FailoverConfig) applicationFuncs(ctx context.Context, l *replica.Limiter) (replica.PlayFunc, replica.CrashFunc) {
+func (c FailoverConfig) applicationFuncs(
+	ctx context.Context, kind history.Kind, l *replica.Limiter,
+) (replica.PlayFunc, replica.CrashFunc) {
 	play := leader.Play
 	measureCrash := leader.MeasureCrash
-	if (tasks.Workload{}).Takes(c.Subject) {
+	if kind == history.KindTasks {
 		play = tasks.Play
 		measureCrash = tasks.MeasureCrash
 	}
@@ -70,10 +73,10 @@ func (c FailoverConfig) applicationFuncs(ctx context.Context, l *replica.Limiter
 // which decide the exact moment of the failure.
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
 	limiter := &replica.Limiter{Busy: explore.BusyHost()}
-	play, measureCrash := c.applicationFuncs(ctx, limiter)
 	s := c.scenario(script.Roles)
+	s.Kind = registry.ForSubject(c.Subject).Kind()
+	play, measureCrash := c.applicationFuncs(ctx, s.Kind, limiter)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
-	s = s.ForProbes()
 	c.progress("measuring the application")
 	// Run the application without a fault and with a crash, to learn its timing (the profile).
 	calm, crash, err := replica.Measure(ctx, play, s, false, measureCrash)
@@ -89,7 +92,7 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	step := leader.Leader  // what the replica is doing when it fails
 	add := (*tally).addGap // takes the sample from a trial
 	params := leader.Params
-	if calm.Params.Kind == history.KindTasks {
+	if s.Kind == history.KindTasks {
 		if m.Permanent {
 			return errors.New("no task began again after a crash, so there is no failover; see locksim probe")
 		}
