@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/registry"
 )
 
 // Config configures Run. The zero value works on the simulated store.
@@ -113,7 +112,7 @@ type tally struct {
 const simulations = 16
 
 // newEngine returns an engine with an empty plan. s is the result of baseScenario.
-func newEngine(subject subjects.Subject, s scenario.Scenario, c Config) *engine {
+func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenario, c Config) *engine {
 	e := &engine{
 		Config:    c,
 		Facts:     workload.Facts{Placement: executor.Reused, Unsupported: map[string]string{}},
@@ -121,8 +120,8 @@ func newEngine(subject subjects.Subject, s scenario.Scenario, c Config) *engine 
 		tally:     tally{parts: map[*entry][]*entry{}, announced: map[*failure]string{}},
 		subject:   subject,
 		scenario:  s,
-		workload:  registry.ForSubject(subject),
-		player:    newPlayer(subject, s, c.Backends),
+		workload:  w,
+		player:    newPlayer(w, subject, s, c.Backends),
 		delegated: map[[sha256.Size]byte]int{},
 		began:     time.Now(),
 	}
@@ -162,6 +161,8 @@ func (e *engine) Forget(p workload.Planned) {
 func (e *engine) Reset() {
 	e.queue.clear()
 	e.catalog = newCatalog()
+	clear(e.Unsupported)
+	e.player.StopIdle()
 }
 
 // scenarioOf returns the scenario in which p is played with the present profile.

@@ -10,12 +10,13 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/library"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // testEngine returns an engine for a real server. Its tests supply the results of its runs.
 func testEngine() *engine {
-	return newEngine(subjects.Subject{}, scenario.Scenario{Kind: history.KindLibrary, Backend: "nats"}, Config{})
+	return newEngine(library.Workload{}, subjects.Subject{}, scenario.Scenario{Kind: history.KindLibrary, Backend: "nats"}, Config{})
 }
 
 // resultOf returns a run of p with the given symptoms.

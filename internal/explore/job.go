@@ -8,7 +8,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/registry"
 )
 
 // A job is one run of a probe that is waiting in the queue or in progress.
@@ -39,10 +38,10 @@ type report struct {
 // A player plays the probes of one subject on this host, and checks them.
 type player struct{ workload.Player }
 
-// newPlayer returns the player of the subject's workload, for the backend of s.
-func newPlayer(subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) player {
+// newPlayer returns the player of the workload w, for the subject and the backend of s.
+func newPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) player {
 	setting := workload.Setting{Subject: subject, Backend: s.Backend, Backends: backends, Busy: BusyHost()}
-	return player{registry.ForSubject(subject).NewPlayer(setting)}
+	return player{w.NewPlayer(setting)}
 }
 
 // play plays and checks the probe of s. With an error, the result has what happened until then, or is
@@ -50,6 +49,9 @@ func newPlayer(subject subjects.Subject, s scenario.Scenario, backends []backend
 func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
 	r, err := p.Play(ctx, s, a)
 	if r != nil {
+		if r.Params.Profile == nil {
+			r.Params.Profile = new(s.Probe.Profile)
+		}
 		workload.Judge(ctx, r)
 	}
 	return r, err

@@ -24,7 +24,14 @@ import (
 // If ctx ends first, the summary has Interrupted set. If the lock does not work even without faults,
 // the error wraps executor.ErrSetup.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
-	e := newEngine(subject, baseScenario(subject, s), c)
+	return runWorkload(ctx, registry.ForSubject(subject), subject, s, c)
+}
+
+// runWorkload is Run with the workload w.
+func runWorkload(
+	ctx context.Context, w workload.Workload, subject subjects.Subject, s scenario.Scenario, c Config,
+) (*Summary, error) {
+	e := newEngine(w, subject, baseScenario(w, subject, s), c)
 	err := e.explore(ctx)
 	if err := e.player.Close(); err != nil {
 		e.Note("the clean-up failed: " + err.Error())
@@ -59,7 +66,6 @@ func (e *engine) explore(ctx context.Context) error {
 		Subject:  e.subject,
 		Scenario: e.scenario,
 		Backends: e.Backends,
-		Player:   e.player,
 		Only:     e.Only,
 		Strict:   e.Strict,
 		Budget:   e.Budget,
@@ -67,11 +73,16 @@ func (e *engine) explore(ctx context.Context) error {
 }
 
 // Replay plays the one probe of s in new processes, and checks it. backends must contain the
-// scenario's backend, unless that is scenario.BackendSim.
+// scenario's backend, unless that is scenario.BackendSim. The workload is the one of s.Kind, even if
+// Run would now choose another for the subject.
 func Replay(
 	ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind,
 ) (*executor.Result, error) {
-	p := newPlayer(subject, s, backends)
+	w, err := registry.ForReplay(s.Kind, subject)
+	if err != nil {
+		return nil, err
+	}
+	p := newPlayer(w, subject, s, backends)
 	r, err := p.play(ctx, s, workload.Assignment{Placement: executor.Fresh})
 	if err := errors.Join(err, p.Close()); err != nil {
 		return nil, err
@@ -103,8 +114,7 @@ func Check(ctx context.Context, r *executor.Result) {
 const defaultTTL = time.Second
 
 // baseScenario returns the scenario that all probes of the subject share. It has no probe yet.
-func baseScenario(subject subjects.Subject, s scenario.Scenario) scenario.Scenario {
-	w := registry.ForSubject(subject)
+func baseScenario(w workload.Workload, subject subjects.Subject, s scenario.Scenario) scenario.Scenario {
 	s = scenario.Scenario{
 		Kind:             w.Kind(),
 		Subject:          subject.Name,

@@ -46,12 +46,16 @@ func TestMain(m *testing.M) {
 		lockproof.RunMany(silentRenewer)
 	}
 	var lastAddress atomic.Pointer[string]
-	var failures atomic.Int32
+	var failures, clients atomic.Int32
 	newAdapter := func() lockproof.Adapter[string] {
 		var address string
 		send := func(words string) (bool, error) {
 			if quirk == "global" {
 				return ask(*lastAddress.Load(), words)
+			}
+			if quirk == "crowded" && clients.Load() > 2 { // the trial of sharing has two clients in a process
+				fmt.Fprintln(os.Stderr, "too many clients")
+				os.Exit(1)
 			}
 			ok, err := ask(address, words)
 			if err != nil && failures.Add(1) > 0 && quirk == "dies" {
@@ -66,6 +70,7 @@ func TestMain(m *testing.M) {
 			Connect: func(env lockproof.Env) error {
 				address = env.Address
 				lastAddress.Store(&env.Address)
+				clients.Add(1)
 				if quirk != "discovery" {
 					return nil
 				}
@@ -302,6 +307,20 @@ func TestProgramsShareProcessesIfTheyCan(t *testing.T) {
 				t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(executor.ProbeOK))
 			}
 		})
+	}
+}
+
+// The adapter passes the trial of sharing, and its shared processes die during the measurement.
+func TestMeasurementStartsOverIfSharedProcessFails(t *testing.T) {
+	s, _, err := probeProgram(t.Context(), t, "crowded", explore.Config{Only: []string{"acquire/1/lose-reply"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !hasNote(s, "cannot share a process") || !hasNote(s, "too many clients") {
+		t.Errorf("notes %q", s.Notes)
+	}
+	if len(ids(s, false)) > 0 || s.Count(executor.ProbeOK) == 0 {
+		t.Errorf("findings %q, and %d probes ok", ids(s, false), s.Count(executor.ProbeOK))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/registry"
 )
 
 // A Worker plays probes for a [Run] in another process. It starts servers of its own, and plays as
@@ -44,8 +45,9 @@ func NewWorker() *Worker {
 // Add lets w play the probes of a Run that has the same arguments. It fails if the server does not
 // start on this host, because every probe would then fail. It must not be called after Play.
 func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) error {
-	s = baseScenario(subject, s)
-	p := newPlayer(subject, s, backends)
+	chosen := registry.ForSubject(subject)
+	s = baseScenario(chosen, subject, s)
+	p := newPlayer(chosen, subject, s, backends)
 	w.players[subject.Name] = p
 	w.bases[subject.Name] = s
 	if scenario.Simulated(s.Backend) {

@@ -25,9 +25,6 @@ type Exploration struct {
 	Scenario scenario.Scenario
 	// Backends contains the scenario's backend, unless that is simulated.
 	Backends []backend.Kind
-	// Player is the result of Workload.NewPlayer. A workload does not call its Play, because the
-	// probes may have to run on other hosts.
-	Player Player
 	// Only has the names by which the user has selected probes, or is empty. See Select.
 	Only []string
 	// Strict makes every limitation and warning a violation.
@@ -53,8 +50,9 @@ type Explorer interface {
 	// Adopt counts a checked run, such as one of a measurement, as a run of its probe, which then
 	// need not be played again. It adds the probe to the plan if necessary.
 	Adopt(*executor.Result)
-	// Reset empties the plan, after waiting for any runs in progress. It is for starting over after
-	// a failed measurement, and must not be called once a planned probe has a run.
+	// Reset waits for any runs in progress, empties the plan and Facts.Unsupported, and stops the
+	// idle clients on this host. It is for starting over after a failed measurement, and must not be
+	// called once a planned probe has a run.
 	Reset()
 
 	// PlayNow plays and checks a.Probe exactly as it is given, with its own profile, and without

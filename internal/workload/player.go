@@ -16,8 +16,9 @@ import (
 // outlive a probe. Its methods other than Close must be safe for concurrent use.
 type Player interface {
 	// Play runs the probe s.Probe as a says, and returns the record of the run, which has not been
-	// checked yet. The record must have an Outcome, the scenario s, and Params with the probe's
-	// profile. With an error, the record has what happened until then, or is nil.
+	// checked yet. The record must have an Outcome and a Scenario, as one from Driver.Record does.
+	// If its Params have no profile, package explore adds that of the probe. With an error, the
+	// record has what happened until then, or is nil.
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the lane that a probe needs.
 	Lane(script.Probe) Lane
@@ -28,6 +29,8 @@ type Player interface {
 	// player must itself delay a probe while the host is busy, because it is given all of its
 	// Workers at once. Other players begin with a few probes, and get more as those run smoothly.
 	Isolated() bool
+	// StopIdle stops the clients that earlier probes have left for reuse.
+	StopIdle()
 	// Close stops the player's servers and processes. No Play may be in progress.
 	Close() error
 }

@@ -13,24 +13,17 @@
 // # Adding a workload
 //
 // Make a folder with a type that implements Workload, and add one line to package
-// workload/registry. A type that embeds [Defaults] needs only four methods:
+// workload/registry. A type that embeds [Defaults] needs only four methods, and a function that plays
+// a probe. The file internal/explore/example_test.go has a complete workload to copy.
 //
-//	type Workload struct{ workload.Defaults }
+// A subject has only one workload, so a new workload takes its subjects away from the workload that
+// had them, whose probes then no longer run for those subjects.
 //
-//	func (Workload) Kind() history.Kind            { return "ping" }
-//	func (Workload) Takes(s subjects.Subject) bool { return s.Name == "ping" }
+// A workload only names what the checker finds. To test a new property, also add a rule to package
+// linearizability, and perhaps an op to package history; see CONTRIBUTING.md.
 //
-//	func (Workload) NewPlayer(s workload.Setting) workload.Player {
-//		return workload.PlayFunc(play) // play runs one probe, and returns its history
-//	}
-//
-//	func (Workload) Explore(ctx context.Context, e *workload.Exploration) error {
-//		e.Add(script.Probe{Script: "ping"})
-//		if err := e.Select(nil); err != nil {
-//			return err
-//		}
-//		return e.RunAll(ctx)
-//	}
+// A workload that measures nothing leaves the profile zero. The checker then takes the lock for one
+// whose lease lasts for the ttl, is not renewed, and has no loss signal.
 //
 // Code that plays a probe only acts and records, and never decides a verdict. To keep it so, only
 // the files workload.go, plan*.go and name*.go of a workload may import this package or read
@@ -42,6 +35,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -104,23 +98,30 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 // Grouping takes two bugs for the same if they are blamed on the same call.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
-// A PlayFunc plays the probe of s, as Player.Play does. It is also the simplest Player: its probes
-// all run in MainLane, and there is nothing to close.
-type PlayFunc func(ctx context.Context, s scenario.Scenario) (*executor.Result, error)
+// A PlayFunc plays the probe s.Probe of a subject, and returns the record, as Player.Play does.
+// backends contains the backend of s, unless that is simulated.
+type PlayFunc func(
+	ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind,
+) (*executor.Result, error)
 
-// Play calls f.
-func (f PlayFunc) Play(ctx context.Context, s scenario.Scenario, _ Assignment) (*executor.Result, error) {
-	return f(ctx, s)
+// NewPlayer returns the simplest Player, which calls play for each probe. Its probes all run in
+// MainLane, and it keeps nothing between them.
+func NewPlayer(s Setting, play PlayFunc) Player { return funcPlayer{s, play} }
+
+type funcPlayer struct {
+	setting Setting
+	play    PlayFunc
 }
 
-// Lane returns MainLane.
-func (PlayFunc) Lane(script.Probe) Lane { return MainLane }
+func (p funcPlayer) Play(ctx context.Context, s scenario.Scenario, _ Assignment) (*executor.Result, error) {
+	return p.play(ctx, p.setting.Subject, s, p.setting.Backends)
+}
+
+func (funcPlayer) Lane(script.Probe) Lane { return MainLane }
 
 // Workers returns MaxWorkers, which leaves it to the host's load to limit the probes.
-func (PlayFunc) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
+func (funcPlayer) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
 
-// Isolated returns false.
-func (PlayFunc) Isolated() bool { return false }
-
-// Close does nothing.
-func (PlayFunc) Close() error { return nil }
+func (funcPlayer) Isolated() bool { return false }
+func (funcPlayer) StopIdle()      {}
+func (funcPlayer) Close() error   { return nil }

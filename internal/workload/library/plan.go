@@ -63,10 +63,7 @@ func (e *planner) explore(ctx context.Context) error {
 	// A shared process may fail only now, for example because a client that was dropped still runs in
 	// it. Start over with a process for each client.
 	if workload.IsProgramError(err) && e.Placement == executor.Shared {
-		e.Reset()
-		e.Player.(labs).lab.StopIdle()
-		e.Placement = executor.Reused
-		e.samples = nil
+		e.startOver()
 		e.Note(cannotShare + err.Error())
 		acquire, err = e.planFirstProbes(ctx)
 	}
@@ -101,6 +98,14 @@ func (e *planner) explore(ctx context.Context) error {
 		return e.spendBudget(ctx)
 	}
 	return nil
+}
+
+// startOver forgets the plan and all that the planner has learned, and gives each client a process of
+// its own from now on.
+func (e *planner) startOver() {
+	e.Reset()
+	e.Placement = executor.Reused
+	*e = *newPlanner(e.Exploration)
 }
 
 // place lets the clients of different probes share processes, if the adapter says that they can and

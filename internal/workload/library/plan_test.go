@@ -23,6 +23,8 @@ type fakeExplorer struct {
 
 func (f *fakeExplorer) Plan() []workload.Planned { return f.plan }
 
+func (f *fakeExplorer) Reset() { f.plan = nil }
+
 func (f *fakeExplorer) Find(name string) workload.Planned {
 	if i := slices.IndexFunc(f.plan, func(x workload.Planned) bool { return x.Probe().Name() == name }); i >= 0 {
 		return f.plan[i]
@@ -60,6 +62,17 @@ func played(e *planner, p script.Probe, status executor.ProbeStatus) workload.Pl
 	x := e.Add(p).(*fakeProbe)
 	x.result = &executor.Result{Outcome: &executor.Outcome{Status: status}}
 	return x
+}
+
+// A step whose name is already taken would give its probes other names.
+func TestStartOverForgetsSteps(t *testing.T) {
+	e := testPlanner()
+	e.scriptOf[script.StepAcquire] = "A.acquire"
+	e.samples = []*executor.Result{{}}
+	e.startOver()
+	if len(e.scriptOf) > 0 || len(e.samples) > 0 {
+		t.Errorf("%d samples and the steps %v are left", len(e.samples), e.scriptOf)
+	}
 }
 
 func TestUnnamedRequestsAreNotTested(t *testing.T) {

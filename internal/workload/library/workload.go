@@ -96,6 +96,10 @@ func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 
 func (labs) Isolated() bool { return false }
 
+// StopIdle leaves serverLab alone, because a Lab stops its idle clients after each probe that
+// disturbs its server.
+func (l labs) StopIdle() { l.lab.StopIdle() }
+
 func (l labs) Close() error {
 	if l.serverLab == nil {
 		return l.lab.Close()

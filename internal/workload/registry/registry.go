@@ -3,6 +3,8 @@
 package registry
 
 import (
+	"fmt"
+
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -34,10 +36,31 @@ func ForSubject(subject subjects.Subject) workload.Workload {
 // ForKind returns what names the failures in runs of the given kind. A history that was recorded
 // elsewhere may have a kind that no workload has; its failures get the default names.
 func ForKind(kind history.Kind) workload.Namer {
+	if w := find(kind); w != nil {
+		return w
+	}
+	return workload.Defaults{}
+}
+
+// ForReplay returns the workload that plays a recorded probe of the given kind again. It fails if no
+// workload has that kind, or if that workload does not take the subject.
+func ForReplay(kind history.Kind, subject subjects.Subject) (workload.Workload, error) {
+	w := find(kind)
+	switch {
+	case w == nil:
+		return nil, fmt.Errorf("no workload has the kind %q, so this version cannot play the probe", kind)
+	case !w.Takes(subject):
+		return nil, fmt.Errorf("the workload %q cannot probe the subject %s", kind, subject.Name)
+	}
+	return w, nil
+}
+
+// find returns the workload of the given kind, or nil.
+func find(kind history.Kind) workload.Workload {
 	for _, w := range all() {
 		if w.Kind() == kind {
 			return w
 		}
 	}
-	return workload.Defaults{}
+	return nil
 }

@@ -30,18 +30,18 @@ type Play func(
 // probes share one Limiter.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
 	limiter := &Limiter{Busy: s.Busy}
-	return player{
-		PlayFunc: func(ctx context.Context, probe scenario.Scenario) (*executor.Result, error) {
-			return play(ctx, s.Subject.Application, probe, s.Backends, limiter)
-		},
-		limiter: limiter,
+	limited := func(
+		ctx context.Context, subject subjects.Subject, probe scenario.Scenario, backends []backend.Kind,
+	) (*executor.Result, error) {
+		return play(ctx, subject.Application, probe, backends, limiter)
 	}
+	return player{Player: workload.NewPlayer(s, limited), limiter: limiter}
 }
 
 // A player is the workload.Player of an application. Each probe has a server and processes of its
 // own, so the probes need no lanes, and nothing outlives them.
 type player struct {
-	workload.PlayFunc
+	workload.Player
 	limiter *Limiter
 }
 
