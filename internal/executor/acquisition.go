@@ -14,10 +14,10 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// An Acquisition is one client's acquire of a lock, together with the later calls on the lease that
-// the client is granted. The calls run on goroutines of the client, so the generator can go on
-// while a call is in progress, and can follow it with Status. The client makes the calls one at a
-// time, in the order in which the generator asked for them.
+// An Acquisition is one client's acquire of a lock, together with the client's later calls on the
+// resulting lease. The calls run on goroutines of the client. So the generator can go on while a
+// call is in progress, and can watch the call's progress with Status. The client makes the calls
+// one at a time, in the order in which the generator asked for them.
 //
 // An Acquisition is safe for concurrent use.
 type Acquisition struct {
@@ -29,14 +29,14 @@ type Acquisition struct {
 	status Status
 	// persist is set if a failed acquire is to be repeated; see Persist.
 	persist bool
-	// client is the process that makes the calls. It is nil until the acquire begins.
+	// client makes the calls. It stands for one life of the client, up to a crash. It is nil until
+	// the acquire begins.
 	client *call.Client
 	// thread records the calls in the history. It is nil until the acquire begins.
 	thread *call.Thread
 	// grant is nil until the lock is granted. A downgrade replaces it with the shared grant.
 	grant *call.Grant
-	// queue has the calls on the lease that have not returned. The first is in
-	// progress.
+	// queue has the unfinished calls on the lease, in order. The first of them is in progress.
 	queue []call.Invocation
 	// cancel cancels the call in progress. It is nil if there is no call that can be canceled.
 	cancel func()
@@ -68,13 +68,15 @@ type Status struct {
 	// Lock is the name of the lock.
 	Lock  string
 	State AcquisitionState
-	// Err is the error of the latest failed attempt to acquire. After the grant, it is the result
-	// of the latest call on the lease other than a query (history.OpAsk).
+	// Err is the error of the latest failed attempt to acquire. After the grant, Err is the result
+	// of the latest call on the lease. A query, which only asks whether the lease is valid
+	// (history.OpAsk), leaves Err unchanged.
 	Err error
 	// Validity is how long the lease had left when it was granted, by the client's clock. It is 0
 	// if the lease has no deadline, and otherwise at least 1ns.
 	Validity time.Duration
-	// Busy reports that the acquire or a call on the lease has not returned. Queries do not count.
+	// Busy reports that the acquire, or a later call on the lease, is in progress or queued.
+	// Queries do not count.
 	Busy bool
 	// Valid reports that the state is Holding, and that the holder knows of no expiry or loss.
 	Valid bool
@@ -113,7 +115,8 @@ func (d *Driver) Acquire(client int, name string) *Acquisition {
 }
 
 // Start is like Acquire, but uses the given options, and does not try again after an error. The
-// exception is a blocking acquire that fails with lock.ErrHeld, which is always repeated.
+// exception is an acquire that should wait for the lock, but fails with lock.ErrHeld. The client
+// always repeats such an acquire.
 func (d *Driver) Start(client int, name string, o subject.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
@@ -139,8 +142,8 @@ func (a *Acquisition) Persist(on bool) {
 	}
 }
 
-// update calls f with a.mu held, and then wakes the callers of Driver.Until, because their
-// conditions may depend on the status.
+// update calls f with a.mu held, and then wakes the goroutines that wait in Driver.Until, because
+// their conditions may depend on the status.
 func (a *Acquisition) update(f func(*Status)) {
 	a.mu.Lock()
 	f(&a.status)
@@ -160,7 +163,7 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	})
 
 	// goesOn notes that an attempt has failed with err, and reports whether to make another
-	// attempt. If not, it sets the state to Done.
+	// attempt. If there is to be no further attempt, it sets the state to Done.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
 			// Some libraries wait only for a limited time, and then report that the lock is held. A
@@ -189,12 +192,13 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 }
 
 // attempt calls the lock's acquire once, and moves to the state Holding if the lock is granted. If
-// the generator cancels the attempt, stop is called to prevent further attempts.
+// the generator cancels the attempt, the function stop is called to prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
-	// earlier is the start of the first attempt, or 0 if this attempt is the first.
+	// The variable earlier is the start of the first attempt, or 0 if this attempt is the first.
 	var earlier time.Duration
-	// began is called when the call begins. It stores the function that cancels the call, and uses
-	// that function at once if Cancel has been called already.
+	// The function began is called when the lock's acquire begins. It stores in a.cancel a function
+	// that cancels the acquire. If the generator has called Cancel already, began cancels the
+	// acquire at once.
 	began := func(giveUp func()) {
 		cancel := func() {
 			giveUp()
@@ -276,8 +280,9 @@ func (a *Acquisition) Grant() *call.Grant {
 func (a *Acquisition) Wait(limit time.Duration) bool { return a.d.Until(limit, a.Granted) }
 
 // Valid reports whether the lock was granted, the client has not crashed, and the lease has neither
-// expired nor been reported lost. Valid reads the lease itself, whereas Status.Valid is what has
-// been recorded so far. If the subject is a program, the answer rests on the program's last report.
+// expired nor been reported lost. This method reads the lease itself. Status.Valid shows only what
+// has been recorded, and may lag behind the lease. If the subject is a program, the answer rests on
+// the program's last report.
 func (a *Acquisition) Valid() bool {
 	g := a.Grant()
 	if g == nil || g.Lease().Lost().Err() != nil || a.client.Crashed() {
@@ -287,16 +292,16 @@ func (a *Acquisition) Valid() bool {
 	if !bounded {
 		return true
 	}
-	// In the simulator, only the client's own goroutines may use its runtime. The caller is the
-	// generator, so it reads the client's clock from the simulated node instead.
+	// In the simulator, only the client's own goroutines may use its runtime. Valid runs on a
+	// goroutine of the generator, so it reads the client's clock from the simulated host instead.
 	if node := a.client.Node(); node != nil {
 		return node.Local() < until
 	}
 	return a.client.Env().Runtime.Now() < until
 }
 
-// HasDeadline reports whether the lock was granted with a lease that tells its holder when it will
-// end.
+// HasDeadline reports whether the lock was granted, and the holder can tell when the lease will
+// expire.
 func (a *Acquisition) HasDeadline() bool {
 	g := a.Grant()
 	if g == nil {
@@ -306,7 +311,7 @@ func (a *Acquisition) HasDeadline() bool {
 	return bounded
 }
 
-// Check is like Valid, but first makes the client query its lease, for which the lock may send
+// Check is like Valid, but first makes the client query its lease. The query may make the lock send
 // requests to the server. Check returns false if the client has not answered within limit.
 func (a *Acquisition) Check(limit time.Duration) bool {
 	a.Call(history.OpAsk)
@@ -350,8 +355,9 @@ func (a *Acquisition) Interrupt() {
 var errNoReturn = errors.New("the call did not return in time")
 
 // Release ends the Acquisition: it cancels the acquire, or releases the lease if the lock was
-// granted. It waits for at most limit for each of the two calls, and fails if one does not return.
-// Otherwise it returns the error of the release, or nil if there was nothing to release.
+// granted. The argument limit bounds the wait for the acquire, and then the wait for the release.
+// If either call does not return in time, Release fails. Otherwise it returns the error of the
+// release, or nil if there was nothing to release.
 func (a *Acquisition) Release(limit time.Duration) error {
 	a.Cancel()
 	if !a.d.Until(limit, func() bool { return a.Status().State != Waiting }) {
@@ -369,10 +375,10 @@ func (a *Acquisition) Release(limit time.Duration) error {
 	return a.Err()
 }
 
-// Call asks the client to make a call on the lease, and returns at once. The op is one of
+// Call asks the client to make a call on the lease, and returns at once. The argument op is one of
 // OpRelease, OpAsk, OpExtend, OpReenter, OpLeave, OpDowngrade, OpClose and OpRepeat of package
-// history; call.Invocation says what each does. OpRepeat is ignored unless Status.Unreleased is set, and
-// the other calls are ignored unless the state is Holding.
+// history; call.Invocation says what each does. OpRepeat is ignored unless Status.Unreleased is
+// set, and the other calls are ignored unless the state is Holding.
 func (a *Acquisition) Call(op history.Op) { a.enqueue(call.Invocation{Op: op}) }
 
 // ReenterShared is like Call(history.OpReenter), but the holder acquires the lock the second time
@@ -425,8 +431,8 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 		}
 		var shared *call.Grant // the new grant, if the call is a downgrade
 		var err error
-		// If c is another process, then the process that held the lease has crashed, and the call
-		// is skipped.
+		// If c differs from a.client, the client has crashed and restarted since the grant. The new
+		// process does not have the lease, so the call is skipped.
 		if c == a.client {
 			shared, err = a.thread.Do(ctx, next)
 		}
@@ -440,15 +446,16 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 	}
 }
 
-// returned updates s after a call on the lease has returned err.
+// returned updates s after a call on the lease has returned err. The argument made is that call.
 func (s *Status) returned(made call.Invocation, err error) {
 	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
 	switch made.Op {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		// An adapter written in Go declares manual renewal before it has seen a lease, so it may
-		// learn only now that the library has none.
+		// An adapter written in Go declares that leases can be renewed explicitly before it has
+		// seen any lease. So it may learn only now that the library has no such call, which is not
+		// an error.
 		if errors.Is(err, errors.ErrUnsupported) {
 			s.Renewable = false
 			err = nil

@@ -21,9 +21,9 @@
 //   - A program is a subject that runs in a process of its own and is called through an adapter.
 //     The executor knows about a program's leases only what the program has reported in its
 //     messages.
-//   - An application is a subject that is an unmodified program with a lock inside it. Its clients
-//     are called replicas. The replica that holds the lock is the leader, and a replica that waits
-//     for the lock is a standby.
+//   - An application is a subject that is an unmodified executable with a lock inside it. Its
+//     clients are called replicas. The replica that holds the lock is the leader, and a replica
+//     that waits for the lock is a standby.
 //   - An external subject is a program, an application, or a Go library that opens its own
 //     connections to a real server. Every other subject sends its requests through a lock.Store
 //     that the executor provides.
@@ -32,7 +32,7 @@
 //   - In a probe, the victim is client 0, at which the fault is aimed. The contender is client 1,
 //     which competes with the victim for the lock.
 //   - A fault fires when it begins to have an effect. A fault that waits for a certain request is
-//     armed until then.
+//     armed until that request comes.
 //
 // # Generators
 //
@@ -40,9 +40,9 @@
 //
 //	random   random runs
 //	library  one probe of a lock library
-//	replica  one probe of an application
+//	replica  one probe of an application, as package leader or tasks directs
 //	bench    benchmarks
 //
-// Simulating a scenario again gives exactly the same run. On a real server, a replay is a new run
-// of the same scenario, and may turn out differently.
+// Simulating a scenario again gives exactly the same run. On a real server, the same scenario may
+// turn out differently each time.
 package executor

@@ -29,11 +29,11 @@ import (
 // A Driver is safe for concurrent use by the goroutines that its Go method starts. All its times
 // are true times, which no clock fault affects.
 type Driver struct {
-	// The stage has the world and the clients, which may outlive the run.
+	// The embedded stage has the world and the clients. A later run may reuse the stage.
 	*stage
 	subject  subjects.Subject
 	scenario scenario.Scenario
-	// rt starts the generator's goroutines and lets them sleep. No fault affects it.
+	// rt starts the generator's goroutines and lets them sleep. No fault affects this runtime.
 	rt lock.Runtime
 	// ctx ends when the run ends.
 	ctx context.Context
@@ -45,7 +45,7 @@ type Driver struct {
 	faults sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	// healed is the time by which the faults of the plan are over. It is 0 until PlayPlan sets it.
+	// healed is the time by which the faults of the plan are over. It is 0 until PlayPlan has run.
 	healed time.Duration
 }
 
@@ -69,8 +69,8 @@ func (d *Driver) Context() context.Context { return d.ctx }
 // Now returns the true time, which counts from the creation of the world.
 func (d *Driver) Now() time.Duration { return d.world.Now() }
 
-// Stalled returns the total length of the stalls since the given time, in which the host failed to
-// run the executor or a client. It is always 0 in the simulator.
+// Stalled returns the total length of the stalls since the given time. A stall is a period in which
+// the host failed to run the executor or a client. The result is always 0 in the simulator.
 func (d *Driver) Stalled(since time.Duration) time.Duration { return d.world.Stalled(since) }
 
 // Random returns a uniformly distributed duration from 0 to limit.
@@ -79,19 +79,20 @@ func (d *Driver) Random(limit time.Duration) time.Duration {
 }
 
 // Go runs f on a new goroutine of the generator, and returns a function that waits until f has
-// returned. A generator must not use the go statement, because the simulator schedules its
-// goroutines.
+// returned. A generator must not use the go statement, because the simulator can schedule only the
+// goroutines that it has started itself.
 func (d *Driver) Go(f func()) (join func()) { return d.rt.Go(f) }
 
 // Sleep waits for the duration t. It returns false if the run ends first.
 func (d *Driver) Sleep(t time.Duration) bool { return d.rt.Sleep(d.ctx, t) == nil }
 
-// Until waits until done returns true, for at most limit, and reports whether done has returned
-// true. It does not poll. It calls done again whenever an Acquisition changes, whenever Notify is
-// called, and, in a probe, whenever a request is sent or makes progress.
+// Until waits until the function done returns true, and reports whether that happened within the
+// given limit. Until does not poll. It calls done again whenever an Acquisition changes or Notify
+// is called. In a probe, it also calls done whenever a request is sent, delivered or answered.
 func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	for deadline := d.Now() + limit; ; {
-		// Get the signal before testing the condition, so that no change in between is missed.
+		// Get the signal before testing the condition. A change just after the test then still ends
+		// the sleep below.
 		changed := d.changed.signal(d.ctx)
 		if done() {
 			return true
@@ -105,16 +106,17 @@ func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 
 // Timer starts a countdown from limit, and returns a function that tells how much time is left.
 // Time in which the host stalls does not count, because the lock cannot make progress during a
-// stall. Stalls extend the countdown by at most timing.MaxStretch, so that it ends even on an
-// overloaded host.
+// stall. Stalls extend the countdown by at most timing.MaxStretch, so that the countdown ends even
+// on an overloaded host.
 func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	from := d.Now()
 	deadline := from + limit
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
 			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
-			// Extend the wait by a minimum amount, because measuring stalls is too slow to do
-			// often, and a stall that is still going on has not been counted yet.
+			// If stalls have extended the countdown, leave at least timing.MinStretch. Measuring
+			// stalls is too slow to do often, and a stall that is still going on has not been
+			// counted yet.
 			if deadline > now {
 				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
@@ -136,7 +138,7 @@ func (d *Driver) Await(limit time.Duration, done func() bool) bool {
 }
 
 // Notify makes all waiting calls of Until and Await test their conditions again. A generator calls
-// it after changing state of its own on which a condition depends.
+// it after it has changed a variable of its own that such a condition reads.
 func (d *Driver) Notify() { d.changed.notify() }
 
 // Note adds an event to the history; see call.Run.Note.
@@ -146,20 +148,20 @@ func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 // length, so that no name is a prefix of another.
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
-// HasServer reports whether the clients send their requests to a server, and those requests are
-// logged. It is false for a lock that is kept in files.
+// HasServer reports whether the clients talk to a server and their requests to it are logged. It is
+// false for a lock that is kept in files.
 func (d *Driver) HasServer() bool { return d.world.Requests() != nil && !d.TracesFiles() }
 
-// TracesFiles reports whether the clients share a directory instead of a server, and their system
-// calls on that directory are logged as requests.
+// TracesFiles reports whether the clients' system calls on files are logged as requests. That is
+// possible only if the clients share a directory instead of a server.
 func (d *Driver) TracesFiles() bool {
 	l, ok := d.world.(*world.Live)
 	return ok && l.TracesFiles()
 }
 
-// SendsRequests reports whether the lock has requests that the generator can see: it has a server,
-// or it has made a traced system call on a file. A lock that uses a semaphore of the kernel, for
-// example, has no such requests.
+// SendsRequests reports whether the lock has requests that the generator can see. That is so if
+// HasServer is true, or if a system call on a file has been logged. A lock that uses a semaphore of
+// the kernel, for example, has no such requests.
 func (d *Driver) SendsRequests() bool {
 	return d.HasServer() || d.TracesFiles() && d.world.Requests().Last() > 0
 }
@@ -177,7 +179,7 @@ func (d *Driver) Log(since time.Duration) []wire.Request {
 // requests that only maintain a connection, and requests that wait for a record to change.
 //
 // If the protocol is encrypted or unknown, the log has an entry for each write to the connection.
-// Only a write that got a reply counts as a request then, because a write without a reply may be
+// Such an entry counts as a request only if it got a reply, because a write without a reply may be
 // just a part of a request.
 func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(d.Log(since), func(r wire.Request) bool {
@@ -193,12 +195,13 @@ func (d *Driver) Abandon() { d.abandoned.Store(true) }
 
 func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend) }
 
-// Baseline opens a connection through the proxy of client 0, and creates a new record. It returns a
-// function that makes one conditional write to that record, without any lock library. No lock on
-// this store can be faster than that write, so benchmarks compare locks with it.
+// Baseline gives benchmarks a bare write with which to compare a lock. No lock on this store can be
+// faster than that write. Baseline opens a connection through the proxy of client 0, and creates a
+// new record. Each call of the returned function write then makes one conditional write to that
+// record, without any lock library.
 //
-// The caller must call hangUp to close the connection. If the backend has no baseline, the error
-// wraps errors.ErrUnsupported.
+// The caller must call hangUp to close the connection. If the backend offers no such write, the
+// error wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {

@@ -16,16 +16,16 @@ import (
 )
 
 // Inject starts the fault f now. If f is aimed at a request, Inject only arms it, and f fires when
-// that request comes. The fault lasts until the caller calls end, which may be called more than
-// once. The history shows when the fault fired and when it ended.
+// that request comes. The fault lasts until the caller calls the returned function end. Further
+// calls of end do nothing. The history shows when the fault fired and when it ended.
 //
-// If fired is not nil, it is called when the fault fires, and must not block. If the world cannot
-// inject f, the error says why and wraps errors.ErrUnsupported.
+// If the function fired is not nil, it is called when the fault fires, and must not block. If the
+// world cannot inject f, the error says why and wraps errors.ErrUnsupported.
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	// firing is the fault's index in d.firings while the fault is active, and -1 before and after.
-	// It is guarded by d.faults.
+	// While the fault is active, the variable firing is its index in d.firings. Before and after,
+	// the variable is -1. It is guarded by d.faults.
 	firing := -1
-	// ended records the end of the fault, if the fault is active.
+	// The function ended records the end of the fault, if the fault is active.
 	ended := func() {
 		d.faults.Lock()
 		defer d.faults.Unlock()
@@ -53,8 +53,9 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
-		// A replica is judged by its first request after the fault, and may send that request as
-		// soon as the fault is lifted. So the end is recorded before stop lifts the fault.
+		// A replica is judged by its first request after the recorded end of the fault. It may send
+		// a request as soon as stop lifts the fault. So the end is recorded first, or that request
+		// could seem to have been sent during the fault.
 		if d.subject.Application != nil && f.Target != fault.Store {
 			ended()
 		}
@@ -68,8 +69,8 @@ func faultEvent(f *fault.Fault, phase history.Phase) history.Event {
 	return history.Event{Op: history.OpFault, Phase: phase, Client: max(0, f.Target), Fault: f}
 }
 
-// PlayPlan injects the faults of the scenario's plan, each later than planned by delay. It returns
-// the time by which all of them have ended.
+// PlayPlan injects the faults of the scenario's plan, and postpones each of them by the given
+// delay. It returns the time by which all the faults have ended.
 //
 // In the live world, PlayPlan blocks until that time. The simulator schedules the plan by itself,
 // so there PlayPlan returns at once, and delay must be 0.
@@ -98,7 +99,7 @@ func (d *Driver) PlayPlan(delay time.Duration) (healed time.Duration) {
 }
 
 // playFault waits for the start time of f, which is a fault of the plan, and injects f. It ends the
-// fault when its duration is over, or at the deadline if that comes first.
+// fault when f.Duration has passed, or at the deadline if that comes first.
 func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
@@ -115,9 +116,9 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		// The fault waits for the Nth request, so its duration counts from when it fires.
 		_ = d.rt.Sleep(armed, deadline-d.Now())
 		until = d.Now() + f.Duration
-		// A lost message leaves the connection of an external subject silent. Ending the fault
-		// would reset the connection and so tell the client of the loss, so the fault stays until
-		// the deadline.
+		// After a lost message, the connection of an external subject stays silent. Ending the
+		// fault would reset the connection, and the reset would tell the client that something was
+		// lost. So the fault stays until the deadline.
 		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}

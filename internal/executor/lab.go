@@ -18,9 +18,10 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// A Lab plays runs. Starting a server or a client process is slow, so a Lab keeps the server
-// open between runs, and can keep clients for reuse as well. Runs may be played concurrently, or
-// reuse each other's clients, only if their subjects and scenarios differ in nothing but the probe.
+// A Lab plays runs. Starting a server or a client process is slow, so a Lab keeps the server open
+// between runs, and can keep clients for reuse as well. Runs that are played concurrently, or that
+// reuse each other's clients, must have the same subject. Their scenarios may differ only in the
+// probe.
 //
 // The caller must call Close when it has no more runs to play.
 type Lab struct {
@@ -35,28 +36,30 @@ type Lab struct {
 	names atomic.Int64
 	// memory is the result of Memory, in bytes.
 	memory atomic.Uint64
-	// using is held during a live run. A run whose fault hits the server holds it
-	// exclusively, because that fault would disturb every other run. Other runs share it.
+	// The mutex using is held during every live run. A run whose fault hits the server holds the
+	// mutex exclusively, because that fault would disturb every other run. All other runs hold it
+	// for reading.
 	using sync.RWMutex
 
-	// opening is held while a run checks which server is open, and opens another if necessary.
+	// The mutex opening is held while a run checks which server is open, and opens another if
+	// necessary.
 	opening sync.Mutex
 	// server is the open server, or nil.
 	server *world.Server
 	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// starts is a semaphore that limits how many runs start their clients at the same time,
-	// because starting a process takes much CPU time.
+	// The semaphore starts limits how many runs start their clients at the same time, because
+	// starting a process takes much CPU time.
 	starts chan struct{}
 
 	// mu guards idle.
 	mu sync.Mutex
-	// idle has the stages whose clients are still running and can serve another run.
+	// idle has the stages that are kept for reuse. A stage is a world with its running clients.
 	idle []*stage
 }
 
-// maxStarts is the capacity of Lab.starts. It is more than 1 so that one client that hangs while it
-// starts does not hold up all other runs.
+// maxStarts is the capacity of Lab.starts. It is more than 1, because otherwise a client that hangs
+// at its start would block all other runs.
 const maxStarts = 2
 
 // A labKey has the settings that affect how a server is opened. Runs with equal keys can use the
@@ -81,8 +84,9 @@ type RunSpec struct {
 	Placement Placement
 	// Log selects what is logged as a request if the subject uses a lock.Store.
 	Log world.Log
-	// Skewed lists the clients whose wall clock the generator may set wrong. The world must know
-	// them in advance, because a program needs to be started with a fake clock.
+	// Skewed lists the clients whose wall clock the generator may set to a wrong time. The world
+	// must know these clients in advance, because a program's clock can be changed only if the
+	// program was started with a fake clock.
 	Skewed []int
 	// Classify, if set, assigns a class to each request, so that a fault can be aimed at the
 	// requests of one class; see world.Config.
@@ -90,23 +94,23 @@ type RunSpec struct {
 	// Boot is called whenever a client starts or restarts. If it is nil, the client opens the
 	// subject's lock and waits for the generator's calls.
 	Boot func(world.Machine) (world.Client, error)
-	// Fault is the fault that a probe is going to inject, or zero. The Lab does not inject it, but
-	// prepares for it. For example, a victim that will be paused needs a process to itself, and a
-	// run that stops the server must have the server to itself.
+	// Fault is the fault that a probe is going to inject, or zero. The Lab does not inject the
+	// fault, but prepares for it. For example, a victim that will be paused must not share its
+	// process, and a run that stops the server must not share the server.
 	Fault fault.Fault
 	// KeepsVictim allows the victim, client 0, to be reused among the runs that set this field.
-	// Such a run must leave the victim undisturbed. Every other run gets a new victim.
+	// Such a run must not inject a fault into the victim. Every other run gets a new victim.
 	KeepsVictim bool
 	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
-	// Play is the generator. It may block only in the Driver's methods, because it may run in the
-	// simulator, which must see every wait. Before it returns, it must wait for the goroutines that
-	// it has started with Driver.Go.
+	// Play is the generator. It may block only in the Driver's methods, because the simulator must
+	// see every wait. Before Play returns, it must wait for the goroutines that it has started with
+	// Driver.Go.
 	Play func(*Driver) error
 }
 
-// A Placement says which processes the clients of a live run get. With every placement,
-// client 0 is a new client, unless RunSpec.KeepsVictim is set.
+// A Placement says whether the clients of a live run are new or reused, and whether they share
+// processes. With every placement, client 0 is a new client, unless RunSpec.KeepsVictim is set.
 type Placement int
 
 // The placements, from the most to the least expensive.
@@ -115,13 +119,14 @@ const (
 	Fresh Placement = iota
 	// Reused gives client 0 a new process, but the other clients may have served earlier runs.
 	Reused
-	// Shared is like Reused, but clients of different runs that have the same index run in one
-	// process. The subject must be a program that declares protocol.CanHostMany.
+	// Shared is like Reused, but runs also share processes: for example, one process hosts client 1
+	// of several runs. The subject must be a program that declares protocol.CanHostMany.
 	Shared
 )
 
-// Run starts the clients of s in the simulator or against a real server, as the scenario's backend
-// demands, and calls s.Play. Afterwards it stops the clients, or keeps them for another run.
+// Run starts the clients of s, and calls s.Play. The scenario's backend decides whether the clients
+// run in the simulator or against a real server. Afterwards Run stops the clients, or keeps them
+// for another run.
 //
 // If ctx ends, the Driver's waits return at once, and Run returns the cause of ctx as soon as Play
 // has returned. If the lock does not work even without faults, the error wraps ErrSetup. If s.Fault
@@ -143,7 +148,8 @@ func (lab *Lab) Run(ctx context.Context, s RunSpec) (err error) {
 }
 
 // runSim plays s in a new simulated world. Lock names are counted from 1 in each such world, so
-// that a run can be repeated exactly, whatever the Lab has run before.
+// that earlier runs of the Lab cannot change the names. A run could otherwise not be repeated
+// exactly.
 func (lab *Lab) runSim(ctx context.Context, s RunSpec) error {
 	s.Scenario.World = cmp.Or(s.Scenario.World, &scenario.Variant{Watch: true, ConflictReturnsCurrent: true})
 	st, err := newStage(s, func(c world.Config) (world.World, error) { return world.NewSim(c, lab.StuckAfter) })
@@ -171,7 +177,7 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 		return err
 	}
 	if disturbsServer {
-		// The fault will break the connections of the idle clients too.
+		// The fault will also break the connections of the idle clients, so they cannot be reused.
 		defer lab.StopIdle()
 	}
 	err = st.play(ctx, s, &lab.names, func() {
@@ -215,8 +221,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop because a call of the lock hangs. A run with a warm-up
-			// waits for its calls, so it has already seen the hang and dealt with it.
+			// A client could not stop because a call of the lock hangs. That is no error here,
+			// because a generator that uses the warm-up (Cold is not set) waits for its calls. It
+			// has therefore seen the hang already, and dealt with it.
 			return nil
 		}
 		return err
@@ -224,8 +231,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Warm up the victim before the next run, even if the victim is kept. A warm-up occupies a
-	// place in lab.starts, so it holds back further runs while the host is busy.
+	// Warm up the victim before the next run, even if the victim is kept. This limits the load on
+	// the host: a run keeps its place in lab.starts until its warm-up ends. On a busy host the
+	// warm-up is slow, so further runs have to wait.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -268,12 +276,12 @@ func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	return redact.FromProcess().Error(err)
 }
 
-// Memory returns how many bytes the process of client 0 used after its warm-up, in the first run
-// in which that could be measured. Callers use it to decide how many runs to play at once. It is
-// 0 before then, and if clients have no processes of their own.
+// Memory returns how many bytes the process of client 0 used after its warm-up. The number comes
+// from the first run in which it could be measured, and callers use it to decide how many runs to
+// play at once. It is 0 before that run, and stays 0 if clients have no processes of their own.
 func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
-// StopIdle stops the clients that were kept for reuse and take part in no run.
+// StopIdle stops the clients that were kept for reuse. It does not affect runs in progress.
 func (lab *Lab) StopIdle() {
 	lab.mu.Lock()
 	idle := lab.idle

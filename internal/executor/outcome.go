@@ -16,8 +16,8 @@ const (
 	// ProbeViolation means that the lock broke a rule that it must keep.
 	ProbeViolation ProbeStatus = "violation"
 	// ProbeLimitation means that something went wrong that this kind of lock cannot prevent. For
-	// example, the victim went on trusting a lease that had ended, and the lock offers no way to
-	// find that out; or a fault made the server break its own guarantees.
+	// example, the victim went on trusting a lease that had ended, and the lock has no loss signal.
+	// Another example is a fault that made the server break its own guarantees.
 	ProbeLimitation ProbeStatus = "limitation"
 	// ProbeWarning means that a brief fault made a holder lose its lease, or made clients wait
 	// needlessly. No client wrongly believed that it held the lock.
@@ -33,8 +33,9 @@ const (
 	ProbeUnknown ProbeStatus = "unknown"
 )
 
-// An Outcome has the parts of a Result that only a probe has: its status, and observations from
-// which later probes are planned. What went wrong, if anything, is in Result.Verdict.Symptoms.
+// An Outcome is the part of a Result that only a probe has. It contains the probe's status, and
+// observations that are used to choose later probes. What went wrong, if anything, is in
+// Result.Verdict.Symptoms.
 type Outcome struct {
 	Status ProbeStatus `json:"status"`
 	// Reason says why the status is ProbeNotReached or ProbeUnknown.
@@ -52,16 +53,16 @@ type Outcome struct {
 	// Closes reports that the victim's client has a Close method.
 	Closes bool `json:"-"`
 	// Situation is the state in which the fault left the victim and the contender, such as holding
-	// or waiting. Later probes repeat the fault, and continue with calls that are legal in this
-	// state. It is nil if no call can follow, for example after a crash.
+	// or waiting. Later probes repeat the fault, and then make calls that are legal in this state.
+	// Situation is nil if no call can follow, for example after a crash.
 	Situation *script.Situation `json:"-"`
 	// Steps are the named parts of the probe that were run, such as "acquire" and "hold", in order.
 	Steps []StepSpan `json:"steps,omitempty"`
 	// Stray is a line of a program's standard output that was not a message of the adapter
-	// protocol, or "" if there was none. It is shown to the author of the adapter.
+	// protocol, or "" if there was none. The line is shown to the author of the adapter.
 	Stray string `json:"-"`
 	// Earlier names the probes that ran in the victim's process before this one. A failure may
-	// depend on state that they left in the process.
+	// depend on state that those probes left in the process.
 	Earlier []string `json:"-"`
 }
 

@@ -1,8 +1,8 @@
 package executor
 
-// This file builds the history.Params of a run. They tell the checker what the lock has promised,
-// and which delays and losses it must excuse because a fault, the host or the simulated network
-// caused them. Driver.Record calls the functions of this file.
+// This file builds the history.Params of a run. These parameters tell the checker what the lock has
+// promised. They also say when a fault, the host or the simulated network was to blame for a delay
+// or a lost lease. Driver.Record calls the functions of this file.
 
 import (
 	"cmp"
@@ -19,12 +19,13 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// liveNoticeSlack is how late a lock in a live run may tell its holder that the lease has ended, if
-// the host is idle. The checker adds the delays of timers that were measured during the run.
+// liveNoticeSlack is how long after the end of a lease the lock may take to tell the holder, in a
+// live run on an idle host. For a busy host, the checker adds the timer delays that were measured
+// during the run.
 const liveNoticeSlack = 500 * time.Millisecond
 
-// params returns the checker's parameters as far as they follow from the scenario and the subject.
-// end is the length of the history.
+// params returns those of the checker's parameters that follow from the scenario and the subject.
+// The argument end is the time that the history covers.
 func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
@@ -33,8 +34,9 @@ func (d *Driver) params(end time.Duration) history.Params {
 		TTL:              s.TTL.D(),
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		End:              end,
-		// A run ends with s.LivenessTTLs ttls without faults. The checker's limit for a grant is
-		// shorter, so that a lock that exceeds the limit does so before the run ends.
+		// The last part of a run has no faults, and is s.LivenessTTLs times the ttl long. The
+		// checker demands a grant two ttls before that part ends. A lock that is too slow then
+		// misses the deadline while the run is still being recorded.
 		LivenessTTLs: s.LivenessTTLs - 2,
 		PollEvery:    s.PollEvery.D(),
 		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
@@ -44,12 +46,12 @@ func (d *Driver) params(end time.Duration) history.Params {
 	}
 }
 
-// allowForFaults adds to r.Params what the faults of the run did: when the last fault ended, when
-// clients were paused, when the store lost writes or refused requests, and whether the store broke
-// its own guarantees.
+// allowForFaults adds to r.Params what the faults of the run did. It says when the last fault
+// ended, when clients were paused, and when the store lost writes or refused requests. It also says
+// whether the store broke its own guarantees.
 func (r *Result) allowForFaults() {
-	// After a host wakes from a suspend, its timers may fire this much late. The client counts as
-	// paused for that time too.
+	// After a client's machine wakes from a suspend, its timers may be late by up to this duration.
+	// The client counts as paused for that time too.
 	const lateAfterSuspend = 250 * time.Millisecond
 	p := &r.Params
 	for _, x := range r.Firings {
@@ -69,7 +71,8 @@ func (r *Result) allowForFaults() {
 }
 
 // allowForHost adds to r.Params the stalls and the timer delays of the host on which a live run
-// took place. since is the true time at which the history begins, and from which its times count.
+// took place. The argument since is the true time at which the history begins. The added times
+// count from then.
 func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 	p := &r.Params
 	for _, s := range facts.Stalls {
@@ -81,26 +84,28 @@ func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 	p.NoticeSlack = liveNoticeSlack
 }
 
-// allowForVariant adapts r.Params to the variant of the simulated world (scenario.Variant), which
-// says how slow the store, the network and the scheduler are. It extends the time limits by the
-// delays that the variant causes. If the lock has promises that depend on round trips, it also
-// describes the network of a random run.
+// allowForVariant adapts r.Params to the variant of the simulated world (scenario.Variant). The
+// variant says how slow the store, the network and the scheduler are, so the checker's time limits
+// are extended by those delays. In a random run, allowForVariant also describes the network to the
+// checker, if a promise of the lock depends on round trips.
 func (r *Result) allowForVariant() {
 	p := &r.Params
 	s := r.Scenario
 	v := r.Scenario.World
 	if p.Promises.HandOff > 0 {
-		// The lag counts twice, because a watch may respond late by WatchLag, and with a record
-		// that is already as old as WatchLag.
+		// A waiter may learn of a release through a watch, which is a request that waits for a
+		// change. WatchLag counts twice: the watch may respond that much late, and the record that
+		// it returns may be that much out of date.
 		p.Promises.HandOff += 2 * v.WatchLag.D()
 	}
 	if v.PreemptEvery > 0 {
-		// The goroutine that reports a loss may be preempted several times on the way.
+		// The goroutine that reports a loss may be preempted several times before the holder is
+		// told.
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
 
-	// The rest describes the network. The checker needs that only in a random run, and only if a
-	// promise is stated in round trips or depends on their length.
+	// The rest of the function describes the network. The checker needs that description only in a
+	// random run, and only if a promise is stated in round trips or depends on their length.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -115,8 +120,8 @@ func (r *Result) allowForVariant() {
 
 // setDisturbed sets r.Params.Disturbed to the intervals in which a fault or a long stall may have
 // kept a client from the store. The interval of a fault includes the time that the client needs to
-// recover: a request may have to time out, and the client may wait before it tries again. external
-// says whether the subject opens its own connections.
+// recover: a request may have to time out, and the client may wait before it tries again. The
+// argument external says whether the subject is external (world.External).
 func (r *Result) setDisturbed(external bool) {
 	p := &r.Params
 	s := r.Scenario
@@ -138,9 +143,9 @@ func (r *Result) setDisturbed(external bool) {
 	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
 }
 
-// faultIntervals returns, for each fault that may have affected requests, the interval in which the
-// fault was active, with extension added to its end. Clock faults are left out, except for a clock
-// whose rate is off by more than the drift that the lock must tolerate.
+// faultIntervals returns an interval for each fault that may have affected requests. The interval
+// is the time in which the fault was active, with the given extension added to its end. Clock
+// faults are left out, unless they change a clock's rate by more than the lock must tolerate.
 func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval) {
 	for _, x := range r.Firings {
 		f := x.Fault
@@ -161,8 +166,8 @@ func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval
 	return all
 }
 
-// intervalOf returns the given interval for the client that f affects, or for all clients if f is a
-// fault of the store.
+// intervalOf returns an interval with the given start and end. The interval applies to the client
+// that f hits, or to all clients if f is a fault of the store.
 func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 	if f.Target == fault.Store {
 		return history.Interval{Client: history.AllClients, From: from, To: to}
@@ -173,11 +178,12 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 // untilConnected returns the intervals of p.Disturbed, extended for a subject that opens its own
 // connections. Such a subject has its own timeouts and backoff, so the executor cannot know how
 // long it needs to recover. Instead, after each start and after each fault, a client counts as
-// disturbed until the history shows that it has reached the store: it is granted the lock, is told
-// that the lock is held, or renews a lease.
+// disturbed until it has reached the store. The history shows that when the client is granted the
+// lock, is told that the lock is held, or renews a lease.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
-	// causes lists the intervals after which a client may have to connect. The first is the start
-	// of the run, for all clients. The loop adds crashes and closes.
+	// The slice causes lists the intervals after which a client may have to connect. The first
+	// interval is the start of the run, for all clients. The loop below adds an interval for each
+	// crash, and for each call of a client's Close method.
 	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
 	// responses has, for each client, the times at which it is known to have reached the store.
 	responses := make([][]time.Duration, p.Clients)
@@ -192,8 +198,8 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 		}
 	}
 
-	// For each client that a cause affects, extend the cause to the client's next response, or to
-	// the end of the run if there is no such response.
+	// Extend each interval in causes, separately for each client that it affects. The interval then
+	// lasts until that client next reaches the store, or else until the end of the run.
 	var all []history.Interval
 	for _, cause := range causes {
 		for client, times := range responses {
@@ -228,7 +234,8 @@ func (r *Result) dropUncheckable() {
 }
 
 // outsideRecovery reports whether f lies outside the promise history.Promises.Recovery. That
-// promise covers only the faults that lose a write, or that change the lock's record from outside.
+// promise limits how long holders may overlap after a fault. It covers only the faults that lose a
+// write, or that change the lock's record behind the clients' backs.
 func outsideRecovery(f fault.Fault) bool {
 	covered := []fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}
 	return !slices.Contains(covered, f.Effect)

@@ -17,14 +17,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Record returns what has happened to the given locks. The record begins at the true time given by
-// since, and all times in it count from there. The history has not been checked, so the result has
-// no verdict, and the Outcome of a probe has only the fields Stray and Earlier. Record empties the
-// Driver's history, so a second call does not return the same events.
+// Record returns what has happened to the given locks. The result begins at the true time given by
+// the argument since, and all times in the result count from there. The history has not been
+// checked, so the result has no verdict, and the Outcome of a probe has only the fields Stray and
+// Earlier. Record empties the Driver's history, so a second call does not return the same events.
 //
-// A generator normally calls Record as its last action, with stuck false. If Lab.Run fails with
-// sim.ErrStuck, the generator never gets that far. The caller of Lab.Run then calls Record with
-// stuck true, which keeps Record from calling into the subject.
+// A generator normally calls Record as its last action, and passes false for the argument stuck. If
+// Lab.Run fails with sim.ErrStuck, the subject hangs and the generator never gets that far. The
+// caller of Lab.Run then calls Record and passes true, which keeps Record from calling the subject.
 func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
 	end := d.Now()
 	if !stuck {
@@ -59,13 +59,16 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	}
 	if d.scenario.Kind.IsProbe() {
 		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
-		// The world's own count would include the warm-up and earlier runs.
+		// The world's own count of store operations would include the warm-up and earlier runs.
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	}
-	// A subject that uses a lock.Store on a real server gets no list of disturbed intervals. Its
-	// calls are recorded with a request count only if the server was responding to every request,
-	// so the counts already tell the checker which calls were undisturbed.
+	// For an external or simulated subject, list the intervals in which a client may have been cut
+	// off from the store, so that the checker excuses slow calls in them.
+	//
+	// The remaining case, a lock.Store on a real server, needs no list. There each call is recorded
+	// with the number of requests that it sent, and that number is left out if the server failed to
+	// answer a request recently. The checker excuses a call that lacks the number.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
@@ -81,9 +84,9 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	return r
 }
 
-// noteFacts adds events for what the simulator did without the Driver: the faults of the plan, and
-// changes that a fault made to the records of the given locks. Each event gets a time of at least
-// 1ns, because Note replaces a time of 0 with the current time.
+// noteFacts adds events for what the simulator did without the Driver. The simulator injects the
+// faults of the plan by itself, and some of those faults change the records of the given locks.
+// Each event gets a time of at least 1ns, because Note replaces a time of 0 with the current time.
 func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	for _, x := range facts.Planned {
 		begin, end := faultEvent(&x.Fault, history.Invoke), faultEvent(&x.Fault, history.OK)
@@ -98,18 +101,18 @@ func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	}
 }
 
-// isKeyOf reports whether a key of the store belongs to the lock called name. The key may be that
-// of the lock's record, which is the name after any prefix that the subject adds. Or the key may
-// lie in a directory that is named after the lock, as the keys of waiters and readers do.
+// isKeyOf reports whether a key of the store belongs to the lock called name. The key of the lock's
+// record is the name, perhaps with a prefix that the subject has added. The keys of waiters and
+// readers lie in a directory that is named after the lock.
 func isKeyOf(key, name string) bool {
 	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
-// countFrom shifts the times of r's requests and faults so that they count from since. A fault that
-// is still active is recorded as ending at end.
+// countFrom shifts the times of r's requests and faults so that the argument since becomes time 0.
+// A fault that is still active is recorded as ending at the true time given by the argument end.
 func (r *Result) countFrom(since, end time.Duration) {
-	// A time of 0 means that something has not happened, such as the reply to a request. So 0 stays
-	// 0, and no other time may become 0.
+	// A time of 0 means that something has not happened, such as the reply to a request. So 0 must
+	// stay 0, and no other time may become 0.
 	shift := func(times ...*time.Duration) {
 		for _, at := range times {
 			if *at > 0 {
@@ -145,13 +148,14 @@ func (d *Driver) maskDetails(h history.Events) {
 // for each request, and events for the times in which a real server did not respond.
 func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	if d.subject.Application != nil {
-		// An application also sends requests that have nothing to do with its lock. Only its
-		// generator can tell them apart, so the generator adds the events.
+		// Some requests of an application have nothing to do with its lock. Only the generator
+		// knows which requests concern the lock, so the generator adds the events.
 		return
 	}
 	r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
 	if stuck {
-		// The open calls will never return. A much later end makes the checker see them as overdue.
+		// The calls in progress will never return. Pretend that the run lasted much longer, so that
+		// the checker finds those calls overdue.
 		r.Params.End += time.Hour
 	}
 	events := requestEvents(r.Requests, locks)
@@ -163,7 +167,7 @@ func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 
 // AddEvents merges events that were derived from r.Requests into r.History. It leaves out events
 // after the end of the run. Such events can exist because live clients keep running during Record,
-// so the log of requests can reach further than the history.
+// and may send requests after the history has been taken.
 func (r *Result) AddEvents(events history.Events) {
 	for _, e := range events {
 		if e.Time() <= r.Params.End {
@@ -189,26 +193,28 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 	return h
 }
 
-// serverStalls finds the intervals in which a real server was unresponsive on its own, so that the
-// checker does not blame the lock for them. It returns a pair of OpStall events for each. In such
-// an interval, a request waited at the server for longer than the clients' timeout, no fault was
-// active, and no later request was answered.
+// serverStalls finds the server stalls: the intervals in which a real server did not respond,
+// although no fault was active. They are unrelated to the stalls of the host. serverStalls returns
+// a pair of OpStall events for each interval, so that the checker does not blame the lock for the
+// delay. In such an interval, a request waited at the server for longer than the clients' timeout,
+// and no later request was answered.
 //
-// library says whether the subject is external. An external subject may send requests to which no
-// reply is due, so an unanswered request proves nothing. A call of a lock.Store is always due a
-// reply.
+// The argument library is true for every external subject, including a program. An external subject
+// may send requests that need no reply, so an unanswered request does not show a server stall.
+// Every call of a lock.Store needs a reply.
 func serverStalls(r *Result, library bool) (h history.Events) {
 	timeout := r.Params.RequestTimeout
-	last := time.Duration(0) // the end of the previous stall, so that stalls do not overlap
+	last := time.Duration(0) // the end of the previous server stall; the next begins no earlier
 	for i, q := range r.Requests {
-		// The request waited at the server between from and to.
+		// The interval [from, to] is the time in which the request waited at the server.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !library {
-			// A store call that was never answered has waited for just over the timeout.
+			// This call of a lock.Store was never answered. Count it as having waited for just over
+			// the timeout.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
-		// If the server answered a later request in that time, a stall can have begun only after
-		// that answer.
+		// If the server answered a later request in that time, a server stall can have begun only
+		// after that answer.
 		for _, later := range r.Requests[i+1:] {
 			if to-from <= timeout || later.Sent > to {
 				break
@@ -233,10 +239,10 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 	return h
 }
 
-// waitsAt reports whether the client sent q while it had a blocking acquire in progress. The server
+// waitsAt reports whether the client sent q during an acquire that waits for the lock. The server
 // may hold back the reply to such a request on purpose, until the lock is free.
 func waitsAt(h history.Events, q wire.Request) bool {
-	open := map[int]bool{} // the client's processes (Event.Process) that are in a blocking acquire
+	open := map[int]bool{} // the process numbers (Event.Process) of the client's waiting acquires
 	for _, e := range h {
 		if e.Op == history.OpAcquire && e.Client == q.Client && time.Duration(e.At) <= q.Sent {
 			delete(open, e.Process)
@@ -248,10 +254,11 @@ func waitsAt(h history.Events, q wire.Request) bool {
 	return len(open) > 0
 }
 
-// CheckExclusion checks the events of the given locks for mutual exclusion, and removes them from
-// the history, so that a long benchmark does not accumulate events. Unless the run has ended, the
-// generator must first end all its acquisitions of these locks, because later events would refer to
-// grants that the history no longer has.
+// CheckExclusion checks the events of the given locks for mutual exclusion. It then removes those
+// events from the history, so that a long benchmark does not accumulate events.
+//
+// Unless the run has ended, the generator must first end all its acquisitions of these locks.
+// Otherwise later events would refer to grants that the history no longer has.
 func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	d.flush(locks)
 	h := d.calls.Extract(locks)

@@ -18,8 +18,8 @@ import (
 type Result struct {
 	Scenario scenario.Scenario
 	// Seeded reports that "locksim run" can reproduce the scenario from its seed and flags alone.
-	// It is false if the scenario was shrunk or edited. To save time, a simulated campaign works this
-	// out only for the runs that did not pass.
+	// It is false if the scenario was shrunk or edited. To save time, a simulated campaign sets
+	// Seeded only for the runs that did not pass.
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
@@ -33,20 +33,21 @@ type Result struct {
 	// Verdict is the checker's judgment of the history. It is zero until the history has been
 	// checked.
 	Verdict verdict.Verdict
-	// Coverage counts what the run exercised, such as its grants, and has the latencies of its
-	// calls.
+	// Coverage says how much the run tested, for example how many grants it had. It also has the
+	// latencies of the calls.
 	Coverage linearizability.Coverage
-	// TraceHash is a hash of every decision that the simulator made, so a run has been repeated
-	// exactly if its hash is the same. It is 0 for a live run.
+	// TraceHash is a hash of every decision that the simulator made, so equal hashes show that a
+	// run was repeated exactly. TraceHash is 0 for a live run.
 	TraceHash uint64
 	Counters  Counters
-	// Cause says in one clause why a simulated run violated mutual exclusion. It is empty for all
-	// other runs, and also if the writes to the store do not show a cause.
+	// Cause says in one clause why a simulated run violated mutual exclusion. The explanation is
+	// derived from the writes to the store. Cause is empty if those writes explain nothing, and for
+	// all other runs.
 	Cause string
-	// Requests are the requests that the clients sent to the store. A probe has all of them, in the
-	// order of sending. A random run has only the last requests before its violation, in the order
-	// of arrival, and only if requests were logged. The requests of an external subject are always
-	// logged.
+	// Requests are the requests that the clients sent to the store. For a probe, the list is
+	// complete, and is in the order of sending. For a random run, it has only the last requests
+	// before the violation, in the order of their arrival at the store. It is empty if requests
+	// were not logged. The requests of an external subject are always logged.
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
@@ -59,7 +60,8 @@ type Result struct {
 	// Firings are the faults that fired, with the times at which they began and ended.
 	Firings []sim.Firing
 	// Stuck is set if a simulated subject looped forever, or blocked outside the simulator's
-	// control. It describes what happened, and includes the stacks of the subject's goroutines.
+	// control. The text describes what happened, and includes the stacks of the subject's
+	// goroutines.
 	Stuck string
 	// Interrupted reports that the run was canceled before its end. The verdict then covers the
 	// part that was run, and is never ok.
@@ -79,8 +81,8 @@ type Counters struct {
 	Events int64
 	// Indefinite is the number of store operations whose outcome the client could not know.
 	Indefinite int64
-	// Virtual is the sum of the lengths of the runs in true time, which in the simulator is
-	// simulated time.
+	// Virtual is the total length of the runs, in true time. For simulated runs, that is simulated
+	// time.
 	Virtual time.Duration
 	// Stalled is the part of Virtual in which the host did not run the executor or a client. It is
 	// 0 in the simulator.
@@ -94,11 +96,13 @@ type Counters struct {
 }
 
 // Violated returns the violated property that a report should explain, or nil if there is none. It
-// considers only properties that count toward the verdict and that point to events in r.History.
+// ignores a property that is only informational, or whose violation does not point to events in
+// r.History.
 //
-// Of these it returns the first, except that verdict.Recovery takes precedence. Recovery is checked
-// after the store has lost or changed data, and then the other violations may be the fault of the
-// store and not of the lock.
+// If several properties are violated, Violated returns the first, except that verdict.Recovery
+// takes precedence. That property limits how long holders may overlap after the store has lost or
+// changed data. In such a run the store may be to blame for the other violations, but the lock is
+// to blame for this one.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {

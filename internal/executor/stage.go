@@ -16,8 +16,8 @@ import (
 )
 
 // A notifier wakes goroutines that wait for a condition to change. It signals by canceling a
-// context, and not through a channel or a sync.Cond, because a goroutine in the simulator may block
-// only in its runtime's Sleep, which takes a context.
+// context, and not through a channel or a sync.Cond. The reason is that a goroutine in the
+// simulator may block only in its runtime's Sleep, which only a context can interrupt.
 type notifier struct {
 	mu sync.Mutex
 	// next is the context that the next call of notify cancels. It is nil if signal has not been
@@ -27,8 +27,8 @@ type notifier struct {
 	wake context.CancelFunc
 }
 
-// notify cancels the context that signal has handed out, which wakes all goroutines that sleep on
-// it.
+// notify cancels the context that the method signal has returned. This wakes all goroutines that
+// sleep on that context.
 func (n *notifier) notify() {
 	n.mu.Lock()
 	wake := n.wake
@@ -50,8 +50,9 @@ func (n *notifier) signal(ctx context.Context) context.Context {
 	return n.next
 }
 
-// A Task is a function that runs on a goroutine of a client, so a fault that pauses or kills the
-// client does the same to the Task. Its context ends when the client's process ends.
+// A Task is a function that runs on a goroutine of a client, and is unrelated to the tasks of an
+// application. A fault that pauses or kills the client does the same to the Task. The Task's
+// context ends when the client's process ends.
 type Task func(context.Context, *call.Client)
 
 // A stage is a world with its clients. Runs are played on it one after another, which lets a Lab
@@ -60,7 +61,7 @@ type stage struct {
 	world world.World
 	// calls records the calls of all clients in one history.
 	calls *call.Run
-	// changed wakes the callers of Driver.Until.
+	// The notifier changed wakes the goroutines that wait in Driver.Until.
 	changed notifier
 	// shared reports that the clients share their processes with the clients of other stages; see
 	// Shared.
@@ -76,8 +77,8 @@ type stage struct {
 	clients []clientState
 }
 
-// newStage returns a stage for the run that s describes. It calls create to make the world. The
-// clients do not start until play is called.
+// newStage returns a stage for the run that s describes. It calls the function create to make the
+// world. The clients do not start until stage.play is called.
 func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *stage, err error) {
 	st = &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
 	c := world.Config{
@@ -104,9 +105,10 @@ func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *st
 	return st, nil
 }
 
-// play starts the clients that are not running, warms them up unless spec.Cold is set, and runs
-// the generator. It calls ready after the warm-up, even if the warm-up has failed. names
-// is the counter from which Driver.NewLock makes lock names.
+// play starts the clients that are not running, and then runs the generator. In between, it warms
+// up the clients in s.cold, unless spec.Cold is set. It calls the function ready after the warm-up,
+// even if the warm-up has failed. The argument names is the counter from which Driver.NewLock makes
+// lock names.
 func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error
@@ -124,12 +126,12 @@ func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, rea
 	if err != nil {
 		return err
 	}
-	// If the run has ended early, the reason for that comes first, because an error of the
-	// generator is then only a consequence.
+	// If the run has ended early, return the reason for that, and not the generator's error. The
+	// generator's error is then only a consequence.
 	return cmp.Or(d.Err(), played)
 }
 
-// clientState is the state of a client that survives its crashes.
+// A clientState is the part of a client's state that is kept when the client crashes.
 type clientState struct {
 	// process is the client's latest process, which may have crashed. It is nil until the first
 	// process runs.
@@ -137,7 +139,8 @@ type clientState struct {
 	// queued has the tasks that were given to Once while the client was down. The next process
 	// starts them.
 	queued []Task
-	// always is the task that was given to Always, or nil. Every new process runs it.
+	// The field always is the task that was given to stage.Always, or nil. Every new process runs
+	// that task.
 	always Task
 }
 
@@ -208,8 +211,8 @@ func (s *stage) Always(client int, task Task) {
 	s.clients[client].process.start(task)
 }
 
-// flush makes every client record the expiries and losses of its leases on the given locks that
-// have happened but are not in the history yet.
+// flush brings the history of the given locks up to date. It makes every client record each expiry
+// or loss of a lease that has happened but has not been recorded yet.
 func (s *stage) flush(locks []string) {
 	s.mu.Lock()
 	clients := slices.Clone(s.clients)

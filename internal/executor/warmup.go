@@ -1,8 +1,9 @@
 package executor
 
 // This file has the warm-up, in which each new client acquires and releases a lock once before a
-// run begins. That acquire and release are called the client's first turn. The warm-up keeps the
-// cost of starting and connecting out of the run, and finds locks that do not work at all.
+// run begins. Together, the acquire and the release are called the client's first turn. The warm-up
+// keeps the cost of starting and connecting out of the run, and finds locks that do not work at
+// all.
 
 import (
 	"cmp"
@@ -33,15 +34,15 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 const warmUpTime = 2 * limits.StartupTime
 
 // WarmUp makes each of the given clients acquire and release a lock of its own, so that the client
-// has connected and loaded its code. outage is how long faults may still keep a client from the
-// server, and is 0 if there are no faults.
+// has connected and loaded its code. The argument outage is the longest time for which faults may
+// still keep a client from the server. It is 0 if there are no faults.
 //
 // If a client cannot acquire and release its lock, the error wraps ErrSetup. If all clients can,
 // but one of them sent no request through its proxy, the error wraps both ErrSetup and ErrBypassed.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	from := d.Now()
-	// The clients start at the same time and compete for the CPU, so each adds a second to the
-	// limit.
+	// The clients start at the same time and compete for the CPU, so the time limit grows by a
+	// second for each client.
 	limit := outage + warmUpTime + time.Duration(len(clients))*time.Second
 	var all []*Acquisition
 	for _, client := range clients {
@@ -59,13 +60,14 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	return nil
 }
 
-// firstTurn waits for at most limit until a is granted, and then releases the lease. If disturbed
-// is set, faults may be active, and a failed release is not an error.
+// firstTurn waits until the given Acquisition is granted, and then releases the lease. The argument
+// limit bounds each of these waits. If the argument disturbed is true, faults may be active, so a
+// failed release is not an error.
 //
-// A process is slow while it starts, so even with a correct lock the lease may expire, or a request
-// may time out and leave the lock held. So firstTurn makes up to three attempts. Each attempt uses
-// a new lock, because whether the old lock becomes free again is a question for a probe, and not
-// for the warm-up.
+// A process is slow while it starts. So even with a correct lock, the lease may expire, or a
+// request may time out and leave the lock held. firstTurn therefore makes up to three attempts.
+// Each attempt uses a new lock, because the previous lock may still be held. Whether such a lock
+// becomes free again is for the probes to test.
 func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
 	const attempts = 3
 	for attempt := 1; ; attempt++ {
@@ -80,8 +82,8 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 			continue
 		}
 		switch err := a.Release(limit); {
-		// A lease that is lost in every attempt is no set-up error. The run goes ahead, and its
-		// history will show what harm the loss does.
+		// If the lease is lost even in the last attempt, that is not a set-up error. The run goes
+		// ahead, and its history will show what harm the loss does.
 		case err == nil, disturbed, attempt == attempts && errors.Is(err, lock.ErrLost):
 			return nil
 		case errors.Is(err, errNoReturn):
@@ -92,12 +94,13 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 	}
 }
 
-// whyNoGrant looks for the reason why a, a client's first acquire, was not granted, and returns
-// that reason as an error that is never nil. It cancels a, and makes the client try a new lock
-// without waiting. A blocking acquire may retry forever and so hide the store's error, whereas a
-// try returns the error.
+// whyNoGrant looks for the reason why a client's first acquire was not granted, and returns that
+// reason as an error that is never nil. It cancels the given Acquisition, and makes the client try
+// a new lock without waiting. An acquire that waits may retry forever and so hide the store's
+// error, whereas a try returns the error.
 //
-// works reports that the try and its release succeeded, so that another attempt is worthwhile.
+// The result works is true if the try and its release succeeded, so that another attempt is
+// worthwhile.
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
@@ -121,7 +124,7 @@ func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 }
 
 // Restart crashes each of the given clients, starts a new process for it, and warms the new
-// processes up. outage is as for WarmUp.
+// processes up. The argument outage has the same meaning as for WarmUp.
 func (d *Driver) Restart(outage time.Duration, clients ...int) error {
 	for _, client := range clients {
 		end, err := d.Inject(fault.Fault{Effect: fault.Crash, Target: client}, nil)
