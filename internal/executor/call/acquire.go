@@ -24,8 +24,8 @@ type acquireCall struct {
 	event history.Event
 	// locker is the locker that the client had when the call began.
 	locker subject.Locker
-	// closes is the value of Client.closes when the call began. If the two differ later, the locker
-	// was closed during the call.
+	// closes is the value of Client.closes when the call began. If Client.closes later has another
+	// value, the locker was closed during the call.
 	closes int
 	// oldToken is, in a downgrade, the fencing token of the exclusive grant. Otherwise it is 0.
 	oldToken uint64
@@ -38,7 +38,8 @@ type acquireCall struct {
 	// deadline is the time on the client's clock at which the wait limit is reached. It has no
 	// meaning if the call has no wait limit.
 	deadline time.Duration
-	// cleanup cancels ctx, and waits for the goroutine of the call's timer, if there is one.
+	// cleanup cancels ctx. If allowGivingUp has started a timer, cleanup also waits for the timer's
+	// goroutine.
 	cleanup func()
 
 	// gaveUp is set once the history shows that the caller gave up. It is guarded by Client.mu.
@@ -47,8 +48,8 @@ type acquireCall struct {
 	ended bool
 }
 
-// acquire performs an invocation with OpAcquire. If the invocation has a Body, the lock has been released again
-// when acquire returns, so no grant is returned.
+// acquire performs an invocation with OpAcquire. If the invocation has a Body, acquire returns no
+// grant, because the lock has already been released by then.
 func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error) {
 	a := t.beginAcquire(ctx, s)
 	if a == nil {
@@ -63,8 +64,8 @@ func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error
 	return g, err
 }
 
-// callDo runs body under the locker's Do method, which acquires the lock before body and releases
-// it afterwards. The history shows an ordinary acquire and an ordinary release.
+// callDo passes the function body to the locker's Do method, which acquires the lock, calls body,
+// and releases the lock. The history shows an ordinary acquire and an ordinary release.
 func (a *acquireCall) callDo(body func(*Grant)) error {
 	var g *Grant
 	released := false
@@ -81,8 +82,8 @@ func (a *acquireCall) callDo(body func(*Grant)) error {
 		g.recordRelease(history.OK, "", 0)
 	case released:
 		// The outcome is recorded as unknown, because the error does not prove that the release
-		// failed. Do may report that the lease expired while body ran, and yet have released the
-		// lock.
+		// failed. Do may have released the lock, and yet return an error because the lease expired
+		// while body ran.
 		g.recordRelease(history.Info, err.Error(), 0)
 		a.t.nextProcess()
 	}
@@ -98,13 +99,15 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	// Refresh blocks while a program is paused. Without it, the history would end the exclusive
-	// hold at a time when the program cannot yet have begun the downgrade.
+	// If the subject is a paused program, wait here until it runs again; Refresh blocks for that
+	// long. Otherwise the release below would be recorded during the pause, when the program cannot
+	// yet have begun the downgrade.
 	_ = g.Refresh(ctx)
 	if !g.beginRelease(g.event.Process) {
 		return nil, ErrReleasedByClose
 	}
-	// The release is still open under the old process number, so the acquire needs a new number.
+	// The release has not returned yet, and a process number can have only one call in progress. So
+	// the acquire needs a new number.
 	t.nextProcess()
 	a := t.beginAcquire(ctx, Invocation{
 		Lock:    g.event.Lock,
@@ -125,13 +128,13 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	return a.returned(shared, err)
 }
 
-// ErrReleasedByClose is the error of a downgrade whose lease was already released because the
-// client's locker was closed.
+// ErrReleasedByClose is the error of a downgrade that comes too late, because a close of the
+// client's locker has already released the lease.
 var ErrReleasedByClose = errors.New("closing the client has released the lease")
 
 // beginAcquire records the invoke of an acquire, and prepares the call without making it. It
-// returns nil if the client has no locker because a close is in progress. Otherwise the caller must
-// call the result's cleanup function when the call has returned.
+// returns nil if the client has no locker because a close is in progress. Otherwise the result's
+// cleanup function must be called when the acquire has returned.
 func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	c := t.c
 	a := &acquireCall{t: t, options: s.Options, event: history.Event{Client: c.index, Lock: s.Lock, Op: history.OpAcquire}}
@@ -167,10 +170,10 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 //   - The function that is passed to s.Began cancels a.ctx at once.
 //   - After s.GiveUpAfter, a timer cancels a.ctx.
 //   - After s.WaitLimit, the lock should return by itself. Not every lock supports a wait limit, so
-//     the timer cancels a.ctx one request timeout later.
+//     the timer also cancels a.ctx, but only after a further Settings.RequestTimeout.
 //
-// The timer never cancels the context of a call with a Body, because the lease that the Do method
-// holds would end with that context.
+// The timer never cancels the context of a call with a Body. The locker's Do method uses that
+// context for the whole hold, so canceling it would end the lease while Body runs.
 func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
@@ -227,17 +230,18 @@ func (a *acquireCall) giveUp(at time.Duration) {
 }
 
 // recordWaitLimit is called when an acquire with a wait limit has failed. If the limit has been
-// reached, it records that the caller gave up, because the timer of allowGivingUp may not have run
-// yet. timedOut says whether the lock's error names the wait limit as the reason. Client.mu must be
-// held.
+// reached, recordWaitLimit records that the caller gave up. The timer of allowGivingUp would record
+// that too, but may not have fired yet. The argument timedOut says whether the lock's error names
+// the wait limit as the reason. Client.mu must be held.
 func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	c := a.t.c
 	now := c.run.now()
 	if at, over := c.m.ReachedAt(a.deadline, now); over {
 		a.giveUp(at)
 	}
-	// A program measures the limit on its own clock, which may run fast. So a timeout that it
-	// reports is believed if the fastest allowed clock could have reached the limit by now.
+	// A program measures the limit on its own clock, which may run fast. It may therefore report a
+	// timeout a little early. Accept that timeout if a clock with the greatest allowed drift would
+	// have reached the limit by now.
 	fastPPM := max(c.run.scenario.MaxClockDriftPPM, c.run.scenario.ClockRatePPM)
 	earliest := a.deadline - a.options.WaitLimit*time.Duration(fastPPM)/1_000_000
 	if timedOut && c.run.subject.Program != nil && c.rt.Now() >= earliest {
@@ -245,8 +249,9 @@ func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	}
 }
 
-// returned records the result of the lock's acquire, and returns the grant or the error. It must be
-// called before anything that can block, so that the event has the time at which the call returned.
+// returned records the result of the lock's acquire, and returns the grant or the error. Nothing
+// may block between the lock's return and this method, so that the event has the time at which the
+// call returned.
 func (a *acquireCall) returned(lease subject.Lease, err error) (*Grant, error) {
 	if err != nil {
 		a.failed(err)
@@ -279,8 +284,9 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.add(e)
-		// The grant counts as the first poll, unless the lease is remote. A program's first report
-		// is older than this event, and a poll ignores a state that is older than lastPoll.
+		// The grant counts as the first poll, unless the lease is remote. A program wrote its first
+		// report before this event was recorded. Polls ignore any state that is older than
+		// lastPoll, so setting lastPoll would make them ignore that report.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -289,7 +295,8 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	closed := c.closes != a.closes
 	c.mu.Unlock()
 	// If another goroutine closed the locker during the acquire, the close has released this lease.
-	// The close may not have known the grant yet, so the release is recorded here.
+	// The close records a release only for the grants in c.grants, where g may not have been yet.
+	// So the release is recorded here.
 	if closed && g.beginRelease(g.event.Process) {
 		g.recordRelease(history.Info, ByClose, 0)
 		return g
@@ -307,23 +314,24 @@ func (a *acquireCall) failed(err error) {
 	e.Detail = err.Error()
 	e.Refused = a.requests.refused.Load()
 	e.Requests = a.requests.sent()
-	// A program's requests do not pass through the counter, so only its error can show that the
-	// store refused one.
+	// A program's requests are not counted in a.requests, because they do not pass through this
+	// process's lock.Store. So only the error can show that the store refused a request.
 	if c.run.subject.Program != nil {
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}
 	held, isHeld := errors.AsType[*lock.HeldError](err)
 	if isHeld || lock.Definite(err) {
 		e.Phase = history.Fail
-		// The lock claims a definite failure. Tell the checker if one of its writes may have been
-		// applied all the same.
+		// The lock claims that the acquire certainly failed. Tell the checker if the store may
+		// nevertheless have applied a write of this acquire.
 		e.Unsure = a.requests.inDoubt.Load()
 	}
 	if isHeld {
 		e.Detail = ""
 		e.TTL = held.FreeIn
 	}
-	// If the lock is only reserved, the error names a waiter and not a holder.
+	// A reserved lock is free, but is kept for a waiter. The error then names that waiter, who must
+	// not be recorded as the holder.
 	if isHeld && !held.Reserved {
 		e.Holder = world.OwnerIndex(held.Owner)
 		e.Token = held.Token

@@ -32,13 +32,14 @@ type Client struct {
 	// locker is the client's instance of the lock library. It is nil from the start of a close
 	// until a new locker has been opened.
 	locker subject.Locker
-	// closes counts the closes that have begun.
+	// closes is the number of times that a thread has begun to close the locker.
 	closes int
-	// dead is set when the client crashes. Its calls are not recorded after that.
+	// dead is set when the client crashes. The client's calls are not recorded after the crash.
 	dead bool
 	// threads has all threads that NewThread has returned.
 	threads []*Thread
-	// grants has the grants that may still get events, by their lease; see forgetIfDone.
+	// grants maps each lease to its Grant, for as long as more events may be recorded about the
+	// grant; see forgetIfDone.
 	grants map[subject.Lease]*Grant
 }
 
@@ -61,8 +62,8 @@ type Grant struct {
 	// requests counts the store requests of the acquire, and of the renewals that follow it.
 	requests *requestCounter
 
-	// read is what the holder last read from the protected resource. Only the holder's thread uses
-	// it.
+	// The field read has the values that the holder last read from the protected resource. Only the
+	// holder's thread uses this field.
 	read counters
 	// dataWrites counts how often the holder has set the data that is stored with the lock. Only
 	// the holder's thread uses it.
@@ -82,20 +83,24 @@ type Grant struct {
 // A hold is what has been recorded so far about the time in which a grant is valid. The code that
 // updates it is in hold.go.
 type hold struct {
-	// from is the true time at which the hold began, or last resumed after an expiry.
+	// The field from is the true time at which the hold began, or last resumed after an expiry.
 	from time.Duration
-	// until is the lease's deadline as of the last poll, on the client's clock.
+	// The field until is the lease's deadline as of the last poll, on the client's clock.
 	until time.Duration
-	// bounded reports that the lease has a deadline. If not, until has no meaning.
+	// bounded reports that the lease has a deadline. Without a deadline, the field until has no
+	// meaning.
 	bounded bool
-	// lastPoll is the true time of the newest state of the lease that has been recorded.
+	// lastPoll is the true time that the latest poll describes; see leaseSnapshot.at.
 	lastPoll time.Duration
-	// confirmed is the latest subjects.Report.Confirmed for which Refresh has recorded an event. It
-	// keeps Refresh from recording a confirmation twice.
+	// confirmed identifies the last query for which Refresh has recorded that a program's lease is
+	// valid. It is the time at which that query began (subjects.Report.Confirmed), and keeps
+	// Refresh from recording one answer twice.
 	confirmed time.Duration
-	// expired reports that the deadline has passed. It is cleared if the lease becomes valid again.
+	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
+	// again.
 	expired bool
-	// ended reports that a release has begun, or that the lock has reported the lease as lost.
+	// ended reports that a release has begun, or that the lock has reported the lease as lost. An
+	// expiry does not set this flag, because an expired lease may become valid again.
 	ended bool
 	// abandoned reports that the holder is leaving the lease to expire, and will not release it.
 	abandoned bool
@@ -110,11 +115,12 @@ type renewalState struct {
 	manual int
 	// open reports that the history has the invoke of a renewal, but not yet its return.
 	open bool
-	// overlap reports that two renewals have run at once since running was last 0.
+	// overlap reports that two renewals were in progress at once, at some time since the field
+	// running was last 0.
 	overlap bool
 	// start is the true time at which the first of the running renewals began.
 	start time.Duration
-	// requestsBefore is the value that Grant.requests had at start.
+	// requestsBefore is the value that Grant.requests had when the first of those renewals began.
 	requestsBefore int32
 	// reportedAt is the true time of the latest renewal event of a remote lease.
 	reportedAt time.Duration
@@ -130,7 +136,7 @@ type releaseState struct {
 	// process is the process number under which the release is recorded.
 	process int
 	// irregular reports that the release began during a renewal, or after the lease had ended. Such
-	// a release may need extra requests, so its request count is not recorded.
+	// a release may need extra requests, so the number of its requests is not recorded.
 	irregular bool
 }
 
@@ -141,8 +147,8 @@ type Times struct {
 	Asked, Granted time.Duration
 	// Releasing and Released are the start and the end of the release.
 	Releasing, Released time.Duration
-	// Piped reports that the subject is a program that does not time its own calls. The times were
-	// then taken in this process, and include the delay of the pipe to the program.
+	// Piped reports that the subject is a program that does not time its own calls. The executor
+	// has then measured the times, so they include the delay of the pipe to the program.
 	Piped bool
 }
 
@@ -158,8 +164,9 @@ func (c *Client) NewThread() *Thread {
 // Env returns the client's index, runtime, clocks and settings. The caller must not modify it.
 func (c *Client) Env() *subject.Env { return &c.env }
 
-// Choose returns a random number in [0, n) that is derived from the run's seed. Each stream name
-// has its own sequence of numbers, so a draw from one stream does not change the others.
+// Choose returns a random number in [0, n) that is derived from the run's seed. The argument stream
+// names a sequence of random numbers. Drawing from one sequence does not change the other
+// sequences.
 func (c *Client) Choose(stream string, n uint64) uint64 { return c.m.Choose(stream, n) }
 
 // Crashed reports whether the client has crashed.
@@ -177,8 +184,9 @@ func (c *Client) Locker() subject.Locker {
 	return c.locker
 }
 
-// Role returns the restrictions that the client's locker puts on how a random run uses it, such as
-// never waiting for the lock. The zero Role has no restrictions.
+// Role returns the restrictions on what this client may do in a random run. The locker defines
+// them, and may say, for example, that the client never waits for the lock. The zero Role has no
+// restrictions.
 func (c *Client) Role() subjects.Role {
 	if p, ok := c.Locker().(subjects.RolePlayer); ok {
 		return p.Role()
@@ -195,9 +203,9 @@ func (c *Client) record(e history.Event) {
 	}
 }
 
-// nextProcess gives the thread a new process number. It is needed after a call whose outcome is
-// unknown: that call may still take effect, so it overlaps the thread's later calls, and the calls
-// of one process number must not overlap.
+// nextProcess gives the thread a new process number. The thread needs one after a call whose
+// outcome is unknown. Such a call may still take effect, so it counts as running during the
+// thread's later calls. But the calls of one process number must be sequential.
 func (t *Thread) nextProcess() {
 	p := t.c.run.newProcess()
 	t.c.mu.Lock()
@@ -205,16 +213,18 @@ func (t *Thread) nextProcess() {
 	t.c.mu.Unlock()
 }
 
-// liveGrants returns the grants that may still get events, oldest first. c.mu must be held.
+// liveGrants returns the grants about which more events may be recorded, oldest first. c.mu must be
+// held.
 func (c *Client) liveGrants() []*Grant {
 	return slices.SortedFunc(maps.Values(c.grants), func(a, b *Grant) int {
 		return cmp.Compare(a.event.Grant, b.event.Grant)
 	})
 }
 
-// forgetIfDone removes g from its client's grants if g will get no more events. That is the case
-// when no renewal is in progress, and either the release has returned, or g was abandoned and has
-// been reported lost. Client.mu must be held.
+// forgetIfDone removes g from Client.grants if no more events will be recorded about g. That
+// requires that no renewal is in progress. In addition, either the release has returned, or the
+// holder left the lease to expire and the lock has since reported it as lost. Client.mu must be
+// held.
 func (g *Grant) forgetIfDone() {
 	over := g.release.returned || g.abandoned && g.ended
 	if over && g.renewal.running == 0 {

@@ -1,7 +1,7 @@
 package call
 
-// This file has Thread.Do, through which every call of a client passes, and the calls that change a
-// lease that the client already has.
+// This file has Thread.Do, through which every call of a client passes. It also has the calls that
+// change a lease after the grant, such as a reentry.
 
 import (
 	"cmp"
@@ -15,12 +15,12 @@ import (
 )
 
 // Do makes the call that s describes, records it in the history, and returns when the call has
-// returned. It must run on a goroutine of the client's runtime, so that faults of the client affect
-// it.
+// returned. It must run on a goroutine of the client's runtime, so that a pause or a crash of the
+// client also stops the call.
 //
-// The grant is nil, except after a successful downgrade, or a successful acquire without a Body.
-// The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not offer
-// the call.
+// The returned grant is nil, except after a successful downgrade, or a successful acquire without a
+// Body. The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not
+// offer the call.
 func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// Let the caller cancel a call on a grant, and record the cancellation. An acquire handles
@@ -73,20 +73,21 @@ func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	return nil, nil
 }
 
-// callEvent is like eventOf, but the event has no process number, fencing token or mode. It is for
-// the operations that only the history of a probe has, such as OpExtend and OpCancel, which belong
-// to no process.
+// callEvent returns an event about g that has no process number, fencing token or mode. Such events
+// are for the operations that are recorded only in a probe, such as OpExtend and OpCancel. The
+// history assigns those operations to no process.
 func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
 
 // change makes a call that changes the lease of s.Grant: a renewal, a repeated release, a reentry,
-// the release of an inner lease, or a downgrade. In a probe, it records the call's invoke and
-// return. After a downgrade, it returns the new shared grant.
+// the release of an inner lease, or a downgrade. A reentry is a second acquire by the holder, and
+// its result is the inner lease. In a probe, change records the call's invoke and return. After a
+// downgrade, change returns the new shared grant.
 func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// A grant has at most one inner lease. It can have one already if an earlier reentry was
-	// canceled but succeeded all the same.
+	// A grant has at most one inner lease. The grant can have one already if the caller canceled an
+	// earlier reentry, but that reentry succeeded anyway.
 	if s.Op == history.OpReenter && g.inner != nil {
 		return nil, nil
 	}
@@ -134,8 +135,8 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	return shared, err
 }
 
-// reenter acquires the lock of g a second time, in shared mode if shared is set, and keeps the new
-// lease in g.inner. It returns errors.ErrUnsupported if the lease has no such call.
+// reenter acquires the lock of g a second time, and keeps the new lease in g.inner. The argument
+// shared selects shared mode. It returns errors.ErrUnsupported if the lease has no such call.
 func (g *Grant) reenter(ctx context.Context, shared bool) error {
 	var inner subject.Lease
 	err := errors.ErrUnsupported

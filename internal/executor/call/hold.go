@@ -2,19 +2,22 @@ package call
 
 // This file records when a hold ends. A hold is the time in which a client believes that it holds
 // the lock. It ends at the earliest of these events: the lease expires on the client's clock, a
-// release is invoked, the lock reports the lease as lost, or the client crashes.
+// release is invoked, the lock reports the lease as lost, or the client crashes. Unlike the other
+// events, an expiry need not be final. With some locks an expired lease can become valid again, and
+// the hold then resumes.
 //
-// The history must have the true time of that event, and not the time at which a goroutine noticed
-// it, which can be much later on a busy host or in a paused process. In this example, the timer
-// that should notice the expiry fires only after the holder has called release:
+// The history must have the true time at which the hold ended. A goroutine may notice the end much
+// later, on a busy host or in a paused process. In this example, the timer that should notice the
+// expiry fires only after the holder has called release:
 //
 //	lease is valid   |=================|
 //	holder calls                       :          release
 //	timer fires                        :                      (late)
 //	history                          expire       release
 //
-// So the lease is polled not only by the timer, but also before a hold is used or ended. If a poll
-// finds that the lease has expired, it records the expiry at the time when it happened.
+// So the lease is polled not only by the timer, but also before the holder accesses the resource,
+// releases the lease or crashes. If a poll finds that the lease has expired, it records the expiry
+// at the time when it happened.
 //
 // Where a time is uncertain, it is rounded in favor of the lock: a recorded hold never begins
 // earlier or ends later than the real hold. So if two recorded holds overlap, the real holds did
@@ -33,36 +36,41 @@ import (
 
 // A leaseSnapshot is the state of a lease as one poll saw it.
 type leaseSnapshot struct {
-	// now is the true time at which the snapshot was taken.
+	// The field now is the true time at which the snapshot was taken.
 	now time.Duration
-	// at is the true time that the snapshot describes: the state was read at that time or later. It
-	// equals now, except for a remote lease, where it is the time of the program's last report.
+	// The field at is the true time that the snapshot describes: the state was read at that time or
+	// later. For a lease in this process, it equals the field now. For a remote lease, it is the
+	// time of the program's last report.
 	at time.Duration
-	// until is the lease's deadline, on the client's clock.
+	// The field until is the lease's deadline, on the client's clock.
 	until time.Duration
-	// bounded reports that the lease has a deadline. If not, until has no meaning.
+	// bounded reports that the lease has a deadline. Without a deadline, the field until has no
+	// meaning.
 	bounded bool
 	// lost reports that the lock has told the holder that the lease is lost.
 	lost bool
-	// remote reports that a program holds the lease. The two times below are set only then.
+	// remote reports that a program holds the lease. heldUntil and notifiedBy are set only for such
+	// a lease.
 	remote bool
 	// heldUntil is the latest true time at which the holder certainly knew of no loss.
 	heldUntil time.Duration
-	// notifiedBy is the true time by which the holder certainly knew of the loss, if lost is set.
+	// notifiedBy is the true time by which the holder certainly knew of the loss, if the lease is
+	// lost.
 	notifiedBy time.Duration
 }
 
-// asFinal returns v as if it described the time at which it was taken, even if it rests on an older
-// report of a program. It is used when no later report will be considered, such as at the end of a
-// hold. A deadline that has passed since the report then counts as an expiry.
+// asFinal returns v with v.at moved forward to v.now. This matters only for a program, where it
+// assumes that the lease has not changed since the last report. A deadline that has passed since
+// that report then counts as an expiry. Callers use asFinal when they cannot wait for another
+// report, for example at a release.
 func (v leaseSnapshot) asFinal() leaseSnapshot {
 	v.at = v.now
 	return v
 }
 
-// snapshot returns the current state of the lease. Client.mu must not be held, because that could
-// deadlock: a lease may hold its own mutex while it calls Client.RenewInvoked, which takes
-// Client.mu.
+// snapshot returns the current state of the lease. Client.mu must not be held, because reading the
+// state may take the lease's own mutex. The lease may hold that mutex while it calls
+// Client.RenewInvoked, which takes Client.mu, so the two could deadlock.
 //
 // snapshot reads the time before the state, so the state is at least as new as the time. Hence, if
 // the deadline lies before that time, the lease had certainly not been renewed by then. And if the
@@ -87,7 +95,7 @@ func (g *Grant) snapshot() leaseSnapshot {
 //
 // In this example, the lease did not expire at D. So the snapshot describes the time of the report,
 // and not the present. An expiry is then recorded only when a report from after the deadline
-// confirms it, or when the hold ends anyway (see asFinal).
+// confirms it, or when no further report can be awaited (see asFinal).
 func (g *Grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot {
 	lost := r.Lost()
 	v.remote = true
@@ -107,8 +115,9 @@ func (g *Grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot
 }
 
 // poll reads the state of the lease, and records any expiry, resumption or loss since the last
-// poll. It returns false if further polls are pointless, because the hold has ended or the client
-// has crashed.
+// poll. It returns false if further polls are pointless, because a release has begun, the lease is
+// lost, or the client has crashed. After a mere expiry it returns true, because the hold may still
+// resume.
 func (g *Grant) poll() bool { return g.update(g.snapshot()) }
 
 // update is like poll, but uses a snapshot that the caller has taken. Client.mu must not be held.
@@ -123,7 +132,8 @@ func (g *Grant) update(v leaseSnapshot) bool {
 	until := g.until
 	rearm := g.watch.Rearm
 	g.c.mu.Unlock()
-	// The world stopped its timer when the lease expired, so it must be told the new deadline.
+	// The world has a timer that polls the lease at its deadline. That timer stopped when the lease
+	// expired, so start it again with the new deadline.
 	if resumed && rearm != nil {
 		rearm(until)
 	}
@@ -142,7 +152,7 @@ func (g *Grant) nextExpiry() (until time.Duration, ok bool) {
 // expired and is now valid again, with a new deadline. Client.mu must be held.
 func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if g.ended || v.at < g.lastPoll {
-		return false // the hold has ended, or a newer snapshot has been applied already
+		return false // the hold has ended for good, or a newer snapshot has been applied
 	}
 	// If the lease is lost, the holder learned of the loss at some moment in the interval [since,
 	// knew] of true time.
@@ -151,14 +161,17 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 		since, knew = g.c.m.CertainUntil(g.lastPoll, v.at), v.at
 	}
 	if g.abandoned {
-		// Nobody queries an abandoned lease, so no later report would confirm its expiry.
+		// The holder is leaving this lease to expire, and makes no more calls on it. A program
+		// would therefore send no report that confirms the expiry, so do not wait for such a
+		// report.
 		v = v.asFinal()
 	}
 	if v.bounded {
 		resumed = g.applyValidity(v)
 	} else if v.remote && g.expired && !v.lost {
-		// The program had doubts about its lease, which counted as an expiry. It now calls the
-		// lease valid again, without a deadline.
+		// The hold is marked as expired, because the program had reported that the lease had run
+		// out or was lost (see askAfterLoss). The program now reports the lease as valid again,
+		// without a deadline.
 		g.bounded = false
 		g.resume()
 	}
@@ -171,20 +184,23 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	return resumed
 }
 
-// applyValidity is the part of apply for a lease with a deadline. It records that the lease has
-// expired, or that it has become valid again, and reports whether it has become valid again.
+// applyValidity is the part of the method apply that handles a lease with a deadline. It records
+// that the lease has expired, or that the hold has resumed. The result says whether the hold has
+// resumed.
 //
 // There is one unclear case. If the old deadline passed between two polls, and the lease was also
 // extended between them, then the extension may have come before or after that deadline:
 //
-//	polls       |        last                 now       |
-//	validity    |==================|  ?    ?=================|
+//	time      ---+----------------+----------------+----------------+--->
+//	         last poll       old deadline      this poll       new deadline
+//	lease        |=====valid======|    unknown     |=====valid======|
 //
 // A lock that promises EndIsFinal never revives an expired lease, so it must have extended the
 // lease in time. With any other lock there may have been a gap, so the history gets an expiry at
-// the old deadline and a resumption now.
+// the old deadline and a resumption at the time of this poll.
 func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
-	// before is the old deadline, and was reports whether the lease had a deadline at all.
+	// The variable before is the old deadline. The variable was says whether the lease had a
+	// deadline at all.
 	before, was := g.until, g.bounded
 	g.until, g.bounded = v.until, true
 	end, ended := g.c.m.ReachedAt(v.until, v.at)
@@ -219,9 +235,9 @@ func (g *Grant) expire(at time.Duration) {
 	g.expired = true
 }
 
-// resume records that an expired lease is valid again. It uses the current time and not that of the
-// snapshot, because the lease may have become valid only after the poll began. Client.mu must be
-// held.
+// resume records that an expired lease is valid again. The event gets the current time and not the
+// time of the snapshot, because the lease may have become valid only after the poll began.
+// Client.mu must be held.
 func (g *Grant) resume() {
 	g.expired = false
 	g.from = max(g.from, g.c.run.now())
@@ -237,8 +253,8 @@ func (g *Grant) record(at time.Duration, op history.Op) {
 }
 
 // recordLoss records that the lock told the holder of a loss at some moment in the interval [since,
-// at] of true time. The history needs both ends: the hold is certain only up to the first, and the
-// holder is known to have been told only by the second.
+// at] of true time. The history needs both ends of the interval. The hold is certain only up to the
+// start, whereas the holder has certainly been told only by the end.
 func (g *Grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.eventOf(history.OpLost, history.Info)
@@ -248,9 +264,9 @@ func (g *Grant) recordLoss(since, at time.Duration) {
 	g.c.run.addAt(at, e)
 }
 
-// Crash records that the client's process crashes now, together with any expiry or loss of its
-// leases that came before the crash. Nothing that the client's threads do later is recorded. The
-// world calls Crash just before it kills the process.
+// Crash records that the client's process crashes now. It also records any expiry or loss of the
+// client's leases that came before the crash. Nothing that the client's threads do later is
+// recorded. The world calls Crash just before it kills the process.
 func (c *Client) Crash() {
 	c.mu.Lock()
 	if c.dead {
@@ -262,8 +278,8 @@ func (c *Client) Crash() {
 	live := c.liveGrants()
 	process := c.run.newProcess()
 	c.mu.Unlock()
-	// Poll each grant a last time, as of the crash. This uses apply, because poll ignores a client
-	// that has crashed.
+	// Poll each grant a last time, as of the crash. Call the method apply directly, because the
+	// method poll ignores a client that has crashed.
 	for _, g := range live {
 		v := g.snapshot()
 		v.now, v.at = at, at
@@ -275,13 +291,17 @@ func (c *Client) Crash() {
 	c.run.addAt(at, history.Event{Client: c.index, Process: process, Op: history.OpCrash, Phase: history.Info})
 }
 
-// afterCrash adjusts the last snapshot v of a lease whose holder has crashed, and so cannot be
-// queried again.
+// afterCrash adjusts v, the last snapshot of a lease whose holder has crashed. The holder cannot be
+// asked about the lease any more.
 //
 // A program whose lease has no deadline may have learned of a loss, and crashed before it could
-// report the loss. That is plausible if the lock has been granted again, and the program has been
-// silent for at least the shortest hold that the lock promises. The lease then counts as lost, so
-// that the hold is certain only up to the program's last report.
+// report the loss. Without a deadline to end it, the hold would then be recorded as lasting until
+// the crash, and might wrongly overlap the next holder's.
+//
+// So the lease counts as lost if two conditions are met. First, the lock has been granted again.
+// Second, the program's last report of a valid lease is at least Promises.ShortestHold old. That
+// promise is the minimum time for which a lease lasts without a renewal, so the lease may have run
+// out since the report. The hold is then certain only up to that last report.
 func (g *Grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
 	unsure := v.remote && !v.bounded && !v.lost

@@ -7,8 +7,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// An Invocation describes one call that a client makes. Thread.Do performs it. Fields that do not apply to
-// the call are left zero.
+// An Invocation describes one call that a client makes. Thread.Do performs the call. Fields that do
+// not apply to the call are left zero.
 type Invocation struct {
 	// Op says which call it is:
 	//
@@ -33,15 +33,15 @@ type Invocation struct {
 	Lock string
 	// Grant is the grant on which the call is made.
 	Grant *Grant
-	// Options are the options of an acquire. OpReenter also uses the option Shared, and OpDowngrade
-	// uses NoRenewal.
+	// Options are the options of an acquire. Two other calls use one option each: OpReenter uses
+	// Shared, and OpDowngrade uses NoRenewal.
 	subject.Options
 	// GiveUpAfter, if positive, makes the caller cancel an acquire after this time on the client's
 	// clock. It is ignored if Options.WaitLimit is set.
 	GiveUpAfter time.Duration
-	// GiveUpAtWrite makes the caller give up before GiveUpAfter has passed, as soon as the acquire
-	// sends its first write of the lock's record. This tests whether the lock undoes a write that
-	// is still on its way.
+	// GiveUpAtWrite makes the caller cancel the acquire early, when the acquire sends its first
+	// write of the lock's record. It has no effect unless GiveUpAfter or Options.WaitLimit is set.
+	// This tests whether the lock undoes a write that was still on its way to the store.
 	GiveUpAtWrite bool
 	// Body, if set, makes an acquire use the locker's Do method (subject.Doer), which acquires the
 	// lock, runs Body, and releases the lock.
@@ -49,7 +49,7 @@ type Invocation struct {
 	// Downtime is how long the client stays down before it restarts. It applies to OpCrash, and to
 	// OpClose if the client exits after a close (subjects.Role.ExitAfterClose).
 	Downtime time.Duration
-	// Began, if set, is called when an acquire or a call on Grant begins. It receives a function
-	// that cancels the call, and that any goroutine may use.
+	// Began, if set, is called when an acquire or a call on Grant begins. Its argument is a
+	// function that cancels the call. Any goroutine may call that function.
 	Began func(cancel func())
 }

@@ -1,8 +1,7 @@
 package call
 
-// This file has the calls that use a lease or a lock without changing who holds it: queries of a
-// lease's validity, accesses to the protected resource and to the data stored with the lock, and
-// lookups of the holder.
+// This file has the calls that do not change who holds a lock. They query a lease's validity,
+// access the protected resource or the data that is stored with the lock, or look up the holder.
 
 import (
 	"context"
@@ -16,9 +15,10 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Refresh asks a program for the current state of its lease, and records what has changed. If the
-// lock library itself answered that the lease is valid, Refresh also records that answer as an
-// OpAsk event. It does nothing for a lease in this process, whose state can be read at any time.
+// Refresh asks a program for the current state of its lease, and records what has changed. The
+// program's adapter may answer by itself, or may ask the lock library. If the library has confirmed
+// that the lease is valid, Refresh also records that answer as an OpAsk event. Refresh does nothing
+// for a lease in this process, whose state can be read at any time.
 //
 // Refresh blocks while the program is paused. If the program does not respond, Refresh returns an
 // error, and the program's previous report remains in force.
@@ -47,8 +47,9 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// ask performs an invocation with OpAsk. It asks whether the lease is valid, in every way that the lease
-// offers, and records the answers.
+// ask performs an invocation with OpAsk. It asks whether the lease is valid, and records the
+// answers. It queries the program if the lease is remote, and calls the lease's methods Remaining
+// and Valid if it has them.
 func (g *Grant) ask(ctx context.Context) {
 	g.askAfterLoss(ctx)
 	if g.lease.Lost().Err() == nil {
@@ -70,9 +71,9 @@ func (g *Grant) ask(ctx context.Context) {
 	g.c.record(e)
 }
 
-// askAfterLoss queries a program about a lease that it has reported as lost, and reopens the hold
-// if the program calls the lease valid again. That happens, for example, when a former leader is
-// elected again.
+// askAfterLoss queries a program about a lease that the program has reported as lost. If the
+// program now says that the lease is valid, the hold can resume. That happens, for example, when a
+// former leader is elected again.
 //
 // The answer is ignored if the client has another grant of the same lock, because the program may
 // then be describing that other grant.
@@ -99,12 +100,13 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 	}
 }
 
-// access sends a request from the holder to the protected resource, and runs f at the moment when
-// the request arrives there. A holder in this process abandons the access if it is told of a loss.
+// access sends a message from the holder to the protected resource, and runs f at the moment when
+// the message arrives there. A holder in this process cancels the access if the lock reports the
+// lease as lost.
 //
-// A program does not make the access itself. Instead, access queries the program, and treats the
-// response as the program's decision to go ahead. If the program is paused before it responds, the
-// access happens after the pause, whatever has become of the lease by then.
+// A program does not make the access itself. Instead, this method queries the program, and treats
+// the response as the program's decision to go ahead. If the program is paused before it responds,
+// the access happens after the pause, whatever has become of the lease by then.
 func (g *Grant) access(f func()) error {
 	ctx := g.lease.Lost()
 	if _, remote := g.lease.(subjects.Remote); remote {
@@ -131,7 +133,8 @@ func (g *Grant) loadData() {
 
 // storeData sets the data that is stored with the lock to a new value. The lock writes the value to
 // the store only with a later renewal or the release, so storeData records just the invoke. It does
-// nothing for a shared holder, or in the cases in which loadData does nothing.
+// nothing unless the lock can store data, the scenario uses that feature, and the grant is
+// exclusive.
 func (g *Grant) storeData() {
 	if k, ok := g.lease.(subject.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.dataWrites++
@@ -140,9 +143,9 @@ func (g *Grant) storeData() {
 	}
 }
 
-// dataValue returns the value that the holder last passed to the lock. The value combines the
-// number of the grant with the number of the write, so that the checker can tell which write a
-// later holder has read. For example, the third write under grant 14 has the value 14003.
+// dataValue returns the value that storeData last set for this grant. The value combines the number
+// of the grant with the number of the write, so that the checker can tell which write a later
+// holder has read. For example, the third write under grant 14 has the value 14003.
 func (g *Grant) dataValue() int64 { return g.event.Grant*1000 + g.dataWrites }
 
 // recordData records an OpLoad or OpStore event with the given value.

@@ -41,8 +41,8 @@ func (r *recorder) addAt(at time.Duration, e history.Event) {
 // newGrant returns the number for a new grant. Grants are numbered from 1, across all locks.
 func (r *recorder) newGrant() int64 { return r.grants.Add(1) }
 
-// grantedAfter reports whether the lock that the event grant names has been granted again since
-// that grant.
+// grantedAfter reports whether a lock has been granted again since a certain grant. The argument is
+// an event of that grant, and names the lock.
 func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,9 +53,9 @@ func (r *recorder) grantedAfter(grant history.Event) bool {
 func (r *recorder) newProcess() int { return int(r.processes.Add(1) - 1) }
 
 // Take returns the events whose true time lies in [since, end]. They are sorted, and their times
-// are shifted so that since becomes 0. The result has the events of the given locks, and the events
-// that name no lock, such as crashes. Take then empties the history, so all other events are
-// discarded.
+// are shifted so that the start of that interval becomes 0. The result has only the events of the
+// given locks, and the events that name no lock, such as crashes. Take then empties the history, so
+// all other events are discarded.
 func (r *recorder) Take(since, end time.Duration, locks []string) history.Events {
 	r.mu.Lock()
 	defer r.mu.Unlock()

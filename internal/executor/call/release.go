@@ -22,10 +22,10 @@ const (
 	byDowngrade = "by downgrade" // a downgrade replaced the lease with a shared lease
 )
 
-// beginRelease records the invoke of a release under the given process number, which ends the hold.
-// It first polls the lease a last time, so that an earlier expiry or loss is recorded too. It
-// returns false, and records nothing, if the client has crashed or a release of g has already
-// begun.
+// beginRelease records the invoke of a release, and so ends the hold. The event gets the given
+// process number. beginRelease first polls the lease a last time, so that an earlier expiry or loss
+// is recorded too. It returns false, and records nothing, if the client has crashed or a release of
+// g has already begun.
 func (g *Grant) beginRelease(process int) bool {
 	v := g.snapshot().asFinal()
 	g.c.mu.Lock()
@@ -45,8 +45,9 @@ func (g *Grant) beginRelease(process int) bool {
 	return true
 }
 
-// recordRelease records the return of a release whose invoke was recorded by beginRelease. requests
-// is the number of requests that the release sent to the store, or 0 if that is unknown.
+// recordRelease records the return of a release whose invoke was recorded by beginRelease. The
+// argument requests is the number of requests that the release sent to the store, or 0 if that is
+// unknown.
 func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32) {
 	e := g.event
 	e.Op = history.OpRelease
@@ -63,9 +64,9 @@ func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32
 	g.c.record(e)
 }
 
-// release releases g, and records the call. If a close of the locker has already released g,
-// release still calls the lock, as a user's deferred release would, but does not record that second
-// release.
+// release releases g, and records the call. If a close of the locker has already released g, this
+// method still calls the lease's Release, as a user's deferred call would. That second release is
+// not recorded.
 func (t *Thread) release(ctx context.Context, g *Grant) error {
 	c := t.c
 	recorded := g.beginRelease(g.event.Process)
@@ -80,9 +81,9 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	case !recorded:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
-		// A lock should not report a loss after a successful release, so record it if it does. This
-		// can be detected only for a program, because a lease in this process may cancel its Lost
-		// context just to show that it was released.
+		// A lock should not report a loss after a successful release, so record any such report.
+		// Only a program's report can be recognized. A lease in this process signals a loss by
+		// canceling its Lost context, but may also cancel that context after a normal release.
 		if r, ok := g.lease.(subjects.Remote); ok {
 			r.OnLossAfterRelease(func() { c.record(g.eventOf(history.OpLost, history.Info)) })
 		}
@@ -92,7 +93,8 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 		g.recordRelease(history.Info, err.Error(), requests.sent())
 		t.nextProcess()
 	}
-	// Prefer the times that a program has measured itself, which exclude the pipe to the program.
+	// If a program has timed the release itself, use those times, because they exclude the delay of
+	// the pipe to the program.
 	if timed, ok := g.lease.(subjects.Timed); ok {
 		c.ownTimes(timed.ReleaseTimes(), &start, &end)
 	}
@@ -110,12 +112,13 @@ func (g *Grant) abandon() {
 	g.forgetIfDone()
 }
 
-// close closes the client's locker, which other threads may be using, and opens a new locker. If
-// the client's role is to exit after a close, the process exits instead, and restarts after
-// downtime. close does nothing if the locker cannot be closed, or is being closed already.
+// close closes the client's locker, even if other threads are using it, and opens a new locker. If
+// Role.ExitAfterClose is set, the process exits instead of opening a new locker, and restarts after
+// the given downtime. The method does nothing if the locker has no Close method, or is being closed
+// already.
 //
 // Closing a locker releases all its leases, but does not say which of those releases succeeded. So
-// each is recorded with an unknown outcome.
+// each release is recorded with an unknown outcome.
 func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c := t.c
 	exit := c.Role().ExitAfterClose
@@ -132,7 +135,7 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	live := c.liveGrants()
 	c.mu.Unlock()
 
-	// The holds end now, because the lock may free them at any moment during Close.
+	// The holds end now, because Close may release each lease at any moment from now on.
 	var released []*Grant
 	for _, g := range live {
 		if g.beginRelease(e.Process) {
@@ -159,7 +162,8 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 }
 
 // reopen opens a new locker after a close. If that fails, the run fails. Every thread gets a new
-// process number, because a call on the old locker may still take effect.
+// process number, because a call on the old locker may still take effect during the thread's later
+// calls; see nextProcess.
 func (c *Client) reopen() {
 	locker, err := c.m.Open(c.env)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 // renew renews the lease by an explicit call, or returns errors.ErrUnsupported if the lease has no
-// such call. It does not record the renewal, because the lock reports explicit renewals to the
-// Observer too.
+// such call. It does not record the renewal itself. The lock reports every renewal to RenewInvoked
+// and RenewReturned, even an explicit renewal, and those methods record it.
 func (g *Grant) renew(ctx context.Context) error {
 	r, ok := g.lease.(subject.Renewer)
 	if !ok {
@@ -35,9 +35,9 @@ func (g *Grant) renew(ctx context.Context) error {
 // RenewInvoked implements subject.Observer. It records that a renewal of l has begun.
 func (c *Client) RenewInvoked(l subject.Lease) { c.recordRenewal(l, (*Grant).renewInvoked) }
 
-// RenewReturned implements subject.Observer. It records that a renewal of l has returned err.
-// After an error, the outcome is unknown, unless lost says that the error proves the lease to be
-// lost.
+// RenewReturned implements subject.Observer. It records that a renewal of l has returned err. The
+// argument lost is true if err proves that the lease is lost. After any other error, the outcome is
+// recorded as unknown.
 func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	c.recordRenewal(l, func(g *Grant) {
 		switch {
@@ -51,9 +51,9 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	})
 }
 
-// recordRenewal finds the grant of l, calls record for it with c.mu held, and then polls the lease.
-// It does nothing if the client has crashed or the grant is unknown. A grant can be unknown because
-// a lock may begin to renew before its Acquire has returned.
+// recordRenewal finds the grant of l, and passes it to the function record while holding c.mu. It
+// then polls the lease. It does nothing if the client has crashed or the grant is unknown. A grant
+// can be unknown because a lock may begin to renew before its Acquire has returned.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
 	g := c.grants[l]
@@ -66,9 +66,9 @@ func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	g.poll()
 }
 
-// renewInvoked records the start of a renewal. If an earlier renewal is still in progress, that
-// renewal is recorded as ending now with an unknown outcome, because the Observer cannot tell to
-// which of the two a later return belongs. Client.mu must be held.
+// renewInvoked records the start of a renewal. If an earlier renewal is still in progress, the
+// earlier renewal is recorded as ending now with an unknown outcome. The reason is that
+// RenewReturned is not told which of the two renewals has returned. Client.mu must be held.
 func (g *Grant) renewInvoked() {
 	g.renewal.running++
 	if g.renewal.running > 1 {
@@ -82,8 +82,9 @@ func (g *Grant) renewInvoked() {
 	g.recordRenew(history.Invoke, "", 0)
 }
 
-// renewReturned records the end of a renewal. The event has a request count only if the renewal
-// succeeded and no other renewal overlapped it. Client.mu must be held.
+// renewReturned records the end of a renewal. The event has the number of requests that the renewal
+// sent, but only if the renewal succeeded and no other renewal ran at the same time. Client.mu must
+// be held.
 func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	if g.renewal.running == 0 {
 		// The renewal began before the grant was known, so its start was not recorded. Record both
@@ -96,12 +97,12 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	g.renewal.running--
 	switch {
 	case g.renewal.overlap && g.renewal.running > 0:
-		// Of overlapping renewals, only the last to return is recorded.
+		// Several renewals ran at once. Only the return of the last one is recorded.
 	case g.renewal.overlap:
 		g.recordRenew(history.Info, "the last of several", 0)
 	case phase != history.OK:
-		// A failed renewal may have been cut short or have needed retries, so its request count
-		// means nothing.
+		// A failed renewal may have been cut short or have needed retries, so the number of its
+		// requests does not show what a renewal costs.
 		g.recordRenew(phase, detail, 0)
 	default:
 		g.recordRenew(phase, detail, g.requests.since(g.renewal.start, g.renewal.requestsBefore))
@@ -109,8 +110,9 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	g.forgetIfDone()
 }
 
-// recordRenew adds one OpRenew event to the history. Invokes and returns must alternate, so it
-// drops an invoke while a renewal is open, and a return while none is. Client.mu must be held.
+// recordRenew adds one OpRenew event to the history. The invokes and returns of a grant's renewals
+// must alternate. So recordRenew drops an invoke that would follow another invoke, and a return
+// that has no invoke. Client.mu must be held.
 func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) {
 	if g.renewal.open == (phase == history.Invoke) {
 		return
@@ -132,10 +134,10 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	g.c.run.add(e)
 }
 
-// reportedRenewal returns the true time of the start (phase Invoke) or the end of a renewal that a
-// program has just reported in r. The report took time to arrive, so the result may lie in the
-// past. If the exact time is unknown, a start gets the earliest possible time, and an end gets the
-// latest.
+// reportedRenewal returns the true time of a renewal event that a program has just reported in r.
+// The event is the start of the renewal if phase is Invoke, and otherwise its end. The report took
+// time to arrive, so the result may lie in the past. If the exact time is unknown, a start gets the
+// earliest possible time, and an end gets the latest.
 func (g *Grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
 	now := g.c.run.now()
 	at := r.By

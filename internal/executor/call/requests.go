@@ -1,8 +1,11 @@
 package call
 
-// This file counts the requests that each call of a lock sends to its store, so that the checker
-// can tell what a call cost and whether it left a write in doubt. It applies only to subjects that
-// use the lock.Store of their environment, which Run.Start wraps in a countingStore.
+// This file counts the requests that each call of a lock sends to its store. The checker can then
+// tell what a call cost. It also learns whether the call left a write in doubt, which means that
+// the client cannot know whether the store applied the write.
+//
+// Requests are counted only for subjects that use the lock.Store in their subject.Env. Run.Start
+// wraps that store in a countingStore.
 
 import (
 	"context"
@@ -16,33 +19,34 @@ import (
 )
 
 // A requestCounter counts the store requests of one call, and notes how they ended. The
-// countingStore finds the counter in the context of each request, and does not count a request
-// whose context has none.
+// countingStore finds the counter in the context of each request. A request whose context has no
+// counter is not counted.
 //
-// A lock derives the context of its background renewals from that of the acquire, so the counter of
-// an acquire goes on counting after the grant. The requests of a renewal are the increase of that
-// counter during the renewal.
+// A lock derives the context of its background renewals from the context of the acquire. So the
+// counter of an acquire goes on counting after the grant. The number of requests of a renewal is
+// the amount by which that counter grows during the renewal.
 type requestCounter struct {
 	// The embedded integer is the number of requests so far.
 	atomic.Int32
 	// health tells whether a slow server may have inflated the count.
 	health *serverHealth
-	// from is the true time at which the call began.
+	// The field from is the true time at which the call began.
 	from time.Duration
 	// refused is set if the store has rejected a request with lock.ErrRefused, which a retry does
 	// not cure.
 	refused atomic.Bool
-	// inDoubt is set while the lock cannot know whether its write of the lock's record was applied:
-	// the write got no response, and no later request has shown the state of the record.
+	// inDoubt is set while the lock cannot know whether its write of the lock's record was applied.
+	// That is the case if the write got no response, and no later request has shown the state of
+	// the record.
 	inDoubt atomic.Bool
 	// shared reports that the call is an acquire in shared mode.
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// answered is the key and the expected revision of the last CompareAndSwap that succeeded or
-	// conflicted, or nil. In either case that revision is gone, so no other write that expects it
-	// can be applied. A copy of the request that gets no response therefore leaves nothing in
-	// doubt.
+	// The field answered has the key and the expected revision of the last CompareAndSwap that
+	// succeeded or conflicted, or is nil. After either result, the key no longer has that revision.
+	// So if the lock has sent the same write twice, and the other copy gets no response, that copy
+	// cannot be applied any more and is not in doubt.
 	answered atomic.Pointer[version]
 }
 
@@ -66,9 +70,9 @@ func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *req
 // extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
 func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
 
-// since is like sent, but for a later operation that uses the same counter, such as a renewal. The
-// arguments are the true time at which that operation began, and the value that the counter had
-// then.
+// The method since is like the method sent, but counts the requests of a later operation that uses
+// the same counter, such as a renewal. The arguments are the true time at which that operation
+// began, and the value that the counter had then.
 func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	if !n.health.healthySince(from) {
 		return 0
@@ -85,24 +89,25 @@ func (n *requestCounter) since(from time.Duration, before int32) int32 {
 type serverHealth struct {
 	// now returns the true time.
 	now func() time.Duration
-	// lease is the ttl of the run. It is 0 in the simulator, which turns the tracking off.
+	// The field lease is the ttl of the run. It is 0 in the simulator, which turns the tracking
+	// off.
 	lease time.Duration
-	// from is the true time, in nanoseconds, from which the server counts as healthy: one ttl after
-	// the latest request that ended without a response.
+	// The field from is the true time, in nanoseconds, at which the server begins to count as
+	// healthy. That is one ttl after the latest request that ended without a response.
 	from atomic.Int64
 }
 
 // healthySince reports whether the server has counted as healthy ever since the given true time.
 func (a *serverHealth) healthySince(from time.Duration) bool { return int64(from) >= a.from.Load() }
 
-// observe notes the result of a request. If the server did not respond, it counts as unhealthy for
-// one ttl from now.
+// observe notes the result of a request. If the request ended without a response, the server counts
+// as unhealthy for one ttl from now.
 func (a *serverHealth) observe(err error) {
 	if a.lease == 0 || isAnswer(err) || errors.Is(err, lock.ErrRefused) {
 		return
 	}
 	until := int64(a.now() + a.lease)
-	// Raise a.from to until, unless another goroutine has raised it further.
+	// Set a.from to the new time, unless another goroutine has set a later time.
 	for known := a.from.Load(); known < until && !a.from.CompareAndSwap(known, until); known = a.from.Load() {
 	}
 }
@@ -132,9 +137,13 @@ func (s countingStore) count(ctx context.Context) *requestCounter {
 // observe notes the result of a request for key. n is the request's counter, and may be nil.
 //
 // A response that shows the state of the lock's record ends any doubt about an earlier write. A
-// response about an auxiliary key, such as a waiter's ticket or a reader's key, normally does not,
-// because it says nothing about the record. The exception is a shared acquire: a reader holds the
-// lock only through its own key, so it can settle a doubtful write by deleting that key.
+// lock may also have auxiliary keys, such as one for each waiter's ticket or for each shared
+// holder. A response about an auxiliary key normally leaves the doubt, because it says nothing
+// about the record.
+//
+// The exception is a shared acquire. A shared holder has the lock only while its own auxiliary key
+// exists. Once the client has deleted that key, it no longer matters whether the write of the
+// record was applied.
 func (s countingStore) observe(n *requestCounter, key string, err error) {
 	s.health.observe(err)
 	n.observe(err)
@@ -248,7 +257,8 @@ func (s countingStore) Remove(ctx context.Context, key string) error {
 }
 
 // Wait implements lock.Watcher. The type assertion cannot fail, because both the simulated and the
-// live store have a Wait method. Capabilities says whether the backend supports it.
+// live store have a Wait method. The Capabilities method says whether the backend really supports
+// Wait.
 func (s countingStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
 	rec, err := s.RawStore.(lock.Watcher).Wait(ctx, key, after)
 	counterOf(ctx).observe(err)

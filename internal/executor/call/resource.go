@@ -7,8 +7,9 @@ import (
 )
 
 // A resource stands for whatever the locks protect, such as a database. It has two counters for
-// each lock. A holder reads them, and later writes back each value plus one. If two clients hold a
-// lock at once, an increment can get lost, which the checker sees in the history.
+// each lock: one that checks fencing tokens, and one that does not. A holder reads both counters,
+// and later writes back each value plus one. If two clients hold a lock at once, an increment can
+// get lost, which the checker sees in the history.
 //
 // The methods of a resource are called at the instant at which an access arrives, and record the
 // access at that time.
@@ -18,21 +19,23 @@ type resource struct {
 	counters map[string]counters // by the name of the lock
 }
 
-// counters is the state that one lock protects.
+// A counters value is the part of the resource that one lock protects.
 type counters struct {
-	// unfenced accepts every access, so it relies on the lock alone.
+	// unfenced is the counter that accepts every access, so it relies on the lock alone.
 	unfenced int64
-	// fenced rejects an access whose fencing token is less than token.
+	// fenced is the counter that rejects an access whose fencing token is less than the field
+	// token.
 	fenced int64
-	// token is the greatest fencing token that any read has carried. Reads raise it, and not only
-	// writes, because otherwise a former holder could still write between the read and the write of
-	// the new holder.
+	// token is the greatest fencing token that any read has carried. A read must raise it, and not
+	// only a write. Otherwise a former holder could still write between the new holder's read and
+	// the new holder's write.
 	token uint64
 }
 
-// read reads the counters of a lock, records the reads, and returns the counters. e is the template
-// event of the reader's grant. A read of the fenced counter is recorded only if the grant has a
-// fencing token, and is recorded as rejected if the resource has seen a greater token.
+// read reads the counters of a lock, records the reads, and returns the counters. e is the
+// Grant.event of the reader, which has the lock's name and the fencing token. A read of the fenced
+// counter is recorded only if the grant has a fencing token. That read is recorded as rejected if
+// the resource has seen a greater token.
 func (r *resource) read(e history.Event) counters {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,8 +50,9 @@ func (r *resource) read(e history.Event) counters {
 	return now
 }
 
-// write sets each counter to its value in read plus one, and records the writes. e is the template
-// event of the writer's grant, and read is the result of that holder's last read.
+// write sets each counter to one more than the value that the holder last read, and records the
+// writes. e is the Grant.event of the holder, and the argument read has the values from that last
+// read.
 func (r *resource) write(e history.Event, read counters) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,7 +72,8 @@ func (r *resource) write(e history.Event, read counters) {
 	r.counters[e.Lock] = now
 }
 
-// record adds one access to the history. fenced says which of the two counters was accessed.
+// record adds one access to the history. The argument fenced says which of the two counters was
+// accessed.
 func (r *resource) record(e history.Event, fenced bool, value int64, accepted bool) {
 	e.Phase = history.OK
 	e.Fenced = fenced

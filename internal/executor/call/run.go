@@ -16,7 +16,7 @@ type Run struct {
 	subject  subjects.Subject
 	// promises is what the subject promises with the scenario's settings.
 	promises history.Promises
-	// fail ends the run early, because the subject cannot be tested.
+	// fail ends the run early. It is called when the subject turns out to be untestable.
 	fail func(error)
 	// resource is what holders read and write under the lock.
 	resource *resource
@@ -27,8 +27,9 @@ type Run struct {
 	Oracle OracleChecks
 }
 
-// OracleChecks sums up the assertions that a subject has made through subjects.Oracle.Check. A
-// subject uses them to test claims of its API that a history does not show.
+// OracleChecks sums up the assertions that a subject has made through subjects.Oracle.Check. With
+// these assertions, a simulated subject checks results of its own API that the history does not
+// record.
 type OracleChecks struct {
 	// Checked is the number of assertions that were made.
 	Checked int
@@ -42,9 +43,9 @@ type OracleChecks struct {
 	Detail string
 }
 
-// NewRun returns a Run with an empty history. The function now must return the true time. The Run
-// calls fail if it turns out that the subject cannot be tested, for example because its process has
-// exited.
+// NewRun returns a Run with an empty history. The argument now is a function that returns the true
+// time. The Run calls the argument fail if the subject turns out to be untestable, for example
+// because the subject's process has exited.
 func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration, fail func(error)) *Run {
 	r := &Run{scenario: s, subject: subject, promises: s.Promises(subject), fail: fail, recorder: &recorder{now: now}}
 	r.resource = &resource{rec: r.recorder, counters: map[string]counters{}}
@@ -60,7 +61,7 @@ func (r *Run) Promises() history.Promises { return r.promises }
 
 // Note adds e to the history. If e.At is 0, the event gets the current time. Unless the run is a
 // probe, Note drops the events that matter only to the verdict of a probe (see history.Op.OfProbe).
-// Events of faults are always kept.
+// The exception is OpFault, which is kept in every run.
 func (r *Run) Note(e history.Event) {
 	switch {
 	case e.Op.OfProbe() && e.Op != history.OpFault && !r.scenario.Kind.IsProbe():

@@ -15,8 +15,8 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	env := m.Env()
 	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subject.Lease]*Grant{}}
 
-	// Connect the subject's environment to the history, so that its renewals are recorded and its
-	// requests are counted.
+	// Connect the subject's environment to the history, so that the subject's renewals are recorded
+	// and its requests are counted.
 	c.env.Observe = c
 	c.env.Store = countingStore{env.Store, &r.health}
 	c.env.Fail = func(err error) {
@@ -37,7 +37,7 @@ func (c *Client) Node() *sim.Node { return world.NodeOf(c.m) }
 
 // An oracle implements subjects.Oracle for one Client in the simulator. It lets the subject see the
 // true state of the simulated world, and compare that state with what the subject's own API
-// reports. The subject finds it in its Env.Observe; see subjects.OracleOf.
+// reports. The subject finds the oracle in Env.Observe; see subjects.OracleOf.
 type oracle struct {
 	subject.Observer
 	c    *Client
@@ -51,7 +51,8 @@ func (o oracle) Record(key string) []byte {
 	return rec.Value
 }
 
-// Local reads the clock of the client's runtime, but never preempts the caller.
+// Local returns the time on the client's clock. Unlike the runtime's Now method, it never lets the
+// simulator switch to another goroutine.
 func (o oracle) Local() time.Duration { return o.node.Local() }
 
 // Wall returns the time that the client's wall clock would show if that clock were exact.
