@@ -3,17 +3,18 @@
 //
 //   - A [Kind] describes a backend, such as "etcd", and can open it.
 //   - An [Instance] is an open backend: a server that was found or started, and a namespace on it.
-//     The namespace is a bucket, table or directory that holds the data of the runs and is removed
-//     afterwards.
+//     The namespace is a bucket, table or directory for the data of the runs. Closing the Instance
+//     removes it.
 //   - A [Connection] is one client's connection to an Instance.
 //
 // A lock reaches a backend in one of two ways. It calls the lock.Store of a Connection, or it
-// connects by itself, with its own client library. If the backend has a network, the traffic of
-// each client passes through a proxy, which injects the network faults.
+// connects by itself to the server, through a client library. If the backend has a network, the
+// traffic of each client passes through a proxy, which injects the network faults.
 //
 // This package has the backends that need no SDK (the Go client library of a server): [Memory],
-// [File], [None] and [Server]. The others are in the module internal/servers. A caller passes the
-// kinds that it has linked to [Find]. Only locktest uses a registry, which is package linked.
+// [File], [None] and [Server]. The others are in the module internal/servers. To look up a backend
+// by name, a caller passes [Find] the list of kinds that its binary includes. Only package locktest
+// uses a registry instead; see the subpackage named linked.
 package backend
 
 import (
@@ -32,32 +33,34 @@ type Kind struct {
 	Name string
 	// Summary says in one line what the backend is and where its server comes from.
 	Summary string
-	// Server names the server that the backend needs, as it is written in the environment variable
-	// LOCKPROOF_REQUIRE. It is empty if the backend needs no server.
+	// Server names the server that the backend needs. The environment variable LOCKPROOF_REQUIRE
+	// uses the same name. Server is empty if the backend needs no server.
 	Server string
 	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults.
-	// The list must include the network faults and the failovers that the backend supports, because
-	// world.LiveKinds infers from them which other faults are possible. An empty list stands for
+	// The list need not be complete, because world.Lacks infers from it which other faults are
+	// possible. For example, a backend that lists partitions has proxies. So the list must include
+	// every network fault and failover that the backend supports. An empty list stands for
 	// LibraryFaults.
 	Faults string
 	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
 	// by subjects that connect by themselves, such as client libraries and programs.
 	NoStore bool
 	// NeedsSDK means that this Kind lacks a Store, but that package internal/servers/sdk has a
-	// version of the backend with a Store. If NeedsSDK is set, NoStore is set too, and Open is nil
-	// if the backend cannot be used at all without the SDK.
+	// version of the backend with a Store. If NeedsSDK is set, NoStore is set too. If the backend
+	// cannot be used at all without the SDK, Open is nil as well.
 	NeedsSDK bool
 	// OneRecord means that the store keeps all locks in one record, so that writes to different
 	// locks conflict with each other.
 	OneRecord bool
-	// Protocol is the server's wire protocol, or empty if it is not HTTP, NATS or TLS. Some faults
-	// on a client library depend on it: a proxy can duplicate a request only in HTTP and NATS, and
-	// can refuse a request in the server's name only in HTTP.
+	// Protocol is the server's wire protocol, or empty if it is not HTTP, NATS or TLS. If a subject
+	// connects by itself, the protocol decides which faults the proxy can inject. The proxy can
+	// duplicate a request only in HTTP and NATS. It can answer a request with a refusal, as if it
+	// were the server, only in HTTP.
 	Protocol live.Protocol
-	// Attach returns a Store for a client that runs in a child process, on a server that the parent
-	// process has already opened. s is the subject.Env.Server that the parent gave to the client.
-	// hangUp closes the connection. Attach is nil if the backend does not support clients in child
-	// processes.
+	// Attach returns a Store for a client that runs in a child process. The parent process has
+	// already opened the backend, and the argument s is the subject.Env.Server that the parent gave
+	// to the client. The returned function hangUp closes the connection. Attach is nil if the
+	// backend does not support clients in child processes.
 	Attach func(ctx context.Context, s subject.Server, o Options) (store lock.Store, hangUp func(), err error)
 	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
 	// Faults.Start. If Restarts is nil, the server cannot be restarted.
@@ -89,22 +92,23 @@ type Options struct {
 	// to connect times out after twice this interval. Zero means 500 ms.
 	PingEvery time.Duration
 	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server then
-	// runs under libfaketime, which slows it down. Open succeeds even if the clock cannot be made
-	// settable.
+	// runs with libfaketime, which fakes the time for a process but slows the process down. Open
+	// succeeds even if the clock cannot be made settable.
 	ClockFaults bool
 }
 
 // An Instance is an open backend, to which clients can connect. Connect is safe for concurrent use.
 type Instance interface {
-	// Describe returns the name and version of the server, and mentions it if the server is an
+	// Describe returns the name and version of the server, and says so if the server is an
 	// emulator.
 	Describe() string
-	// Address returns the host:port to which the proxy of the given client forwards, or "" if the
-	// backend has no network.
+	// Address returns the host:port of the server for the given client, whose proxy forwards to
+	// that address. The result is "" if the backend has no network.
 	Address(client int) string
-	// Connect returns a connection that the given client shares with no other client. If via is not
-	// empty, Connect dials that address, normally the client's proxy, instead of the server. It
-	// retries until ctx ends, because a client may start during a partition.
+	// Connect returns a connection that the given client shares with no other client. If the
+	// argument via is not empty, Connect dials that address instead of the server. It is normally
+	// the address of the client's proxy. Connect retries until ctx ends, because a client may start
+	// during a partition.
 	Connect(ctx context.Context, client int, via string) (*Connection, error)
 	// Faults returns the functions that inject faults into the server.
 	Faults() Faults
@@ -119,46 +123,47 @@ type Connection struct {
 	// Access contains the credentials for a client library that connects by itself.
 	Access subject.Credentials
 	// Baseline gives benchmarks the cost of a bare write, which no lock on this store can beat. It
-	// creates a record at key, which must be new, and returns a function that updates the record
-	// with one conditional write. That function calls the store's client library directly, on the
-	// same connection as Store.
+	// creates a record under the given key, which must not exist yet, and returns a function that
+	// updates the record with one conditional write. That function calls the store's client library
+	// directly, on the same connection as Store.
 	//
-	// If the store supports watches, the record is outside the namespace of the locks, so that
-	// clients that watch the locks do not slow the writes down. Baseline is nil if Kind.NoStore is
-	// set.
+	// If clients can watch the store for changes, the record is outside the namespace of the locks.
+	// Otherwise the server would have to notify those clients, which would slow the writes down.
+	// Baseline is nil if Kind.NoStore is set.
 	Baseline func(ctx context.Context, key string) (Swap, error)
 	// Close closes the connection. Calls in progress return an error.
 	Close func()
 }
 
-// A Swap is a conditional write to the record that Connection.Baseline has created. It writes
-// value, provided that nobody else has changed the record since the previous write.
+// A Swap is a conditional write to the record that Connection.Baseline has created. It writes the
+// given value, provided that nobody else has changed the record since the previous write.
 type Swap func(ctx context.Context, value []byte) error
 
 // Faults has the functions that inject faults into the server. A function is nil if the backend
 // does not support its fault.
 type Faults struct {
 	// Stop stops the server, and Start starts it again with the same address and data. If the
-	// backend consists of several independent servers, they act on the first server.
+	// backend consists of several independent servers, both functions act on the first server.
 	Stop, Start func() error
-	// Failover stops the leader of a cluster, so that another member takes over. restore starts the
-	// stopped server again.
+	// Failover stops the primary server of a cluster, so that another member takes over. The
+	// returned function restore starts the stopped server again.
 	Failover func() (restore func() error, err error)
-	// LoseWrites detaches the replica from its primary, which goes on acknowledging writes. The
-	// caller must later call failover, which promotes the replica, and so loses the writes made in
-	// between. failover then restores a healthy pair of primary and replica.
+	// LoseWrites disconnects the store's secondary server from its primary, which goes on
+	// acknowledging writes. The caller must later call the returned function failover. That
+	// function makes the secondary the new primary, so the writes since the disconnection are lost.
+	// It then restores a healthy pair of servers.
 	LoseWrites func() (failover func() error, err error)
-	// Lag delays by d the writes on their way to a replica, which stays connected to its primary. A
-	// d of 0 removes the delay.
+	// Lag delays the writes on their way from the store's primary server to a secondary, which
+	// stays connected. The argument d is the delay, and 0 removes the delay.
 	Lag func(d time.Duration) error
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
 	// time to confirm the change. It needs Options.ClockFaults and a server that Open started. If
-	// the clock cannot be set on this host, the error names the remedy and wraps
+	// the clock cannot be set on this host, the error says how to make it possible, and wraps
 	// errors.ErrUnsupported.
 	Clock func(offset time.Duration) error
 }
 
-// Server returns these functions as a live.Server, the form in which package live uses them to
+// Server returns the functions of f as a live.Server, the form in which package live uses them to
 // inject faults.
 func (f Faults) Server() *live.Server {
 	return &live.Server{
@@ -172,7 +177,7 @@ func (f Faults) Server() *live.Server {
 }
 
 // RejectExpiry returns an error if o.Expiry is set. A backend that cannot expire keys calls it from
-// Open, with its own name for the message.
+// Open, and passes the backend's name for the error message.
 func (o Options) RejectExpiry(name string) error {
 	if o.Expiry > 0 {
 		return fmt.Errorf("the %s store cannot expire keys by itself, which this subject needs", name)

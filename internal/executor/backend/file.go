@@ -52,7 +52,7 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	}, nil
 }
 
-// attachFile implements Kind.Attach. It opens a store in the directory that the clients of the run
+// attachFile implements Kind.Attach. It opens a store in s.Directory, which all clients of the run
 // share.
 func attachFile(_ context.Context, s subject.Server, _ Options) (_ lock.Store, hangUp func(), _ error) {
 	store, err := file.Open(s.Directory, file.Config{AllowVolatile: true})
@@ -62,9 +62,10 @@ func attachFile(_ context.Context, s subject.Server, _ Options) (_ lock.Store, h
 	return store, func() { _ = store.Close() }, nil
 }
 
-// connectFile opens a store in dir for the locks, and another in baselineDir for the baseline. Each
-// client opens its own stores, as a separate process would. The directories may be on a file system
-// in memory (AllowVolatile), because the data need not outlive the run.
+// connectFile opens a store in dir for the locks, and another in baselineDir for
+// Connection.Baseline. Each client opens its own stores, as a separate process would. The
+// directories may be on a file system in memory (AllowVolatile), because the data need not outlive
+// the run.
 func connectFile(dir, baselineDir string) (*Connection, error) {
 	store, err := file.Open(dir, file.Config{AllowVolatile: true})
 	if err != nil {

@@ -14,20 +14,21 @@ func Memory() Kind {
 }
 
 // openMemory implements Kind.Open. All clients call the same Store directly. Without a network
-// there are no proxies, so requests and replies can be lost only in the wrapper that the live world
-// puts around each client's Store.
+// there are no proxies. Instead, the live world wraps each client's Store, and the wrapper injects
+// lost requests and replies.
 func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	// The baseline has a store of its own, which no client watches.
+	// Connection.Baseline writes to a store of its own, so that clients that watch the locks do not
+	// slow it down.
 	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
 	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
 	return &Servers{Description: "in-process memory store", Dial: dial}, nil
 }
 
-// storeBaseline returns a Connection.Baseline for a store that has no separate client library. The
-// bare write that it measures is the store's own CompareAndSwap.
+// storeBaseline returns a Connection.Baseline for a store that has no separate client library. Its
+// conditional write is simply the store's CompareAndSwap.
 func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))

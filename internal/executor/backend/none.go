@@ -10,8 +10,8 @@ import (
 // such as file locks. The clients share a temporary directory, which they find in
 // subject.Server.Directory.
 //
-// If the host can trace the system calls of a client's process, the calls on that directory count
-// as the client's requests, and faults can be aimed at them. Otherwise faults can act only on
+// If the host can trace the system calls of a client's process, the system calls on that directory
+// count as the client's requests, and faults can be aimed at them. Otherwise faults can act only on
 // processes and clocks.
 func None() Kind {
 	return Kind{

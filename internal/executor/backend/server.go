@@ -1,7 +1,8 @@
 package backend
 
-// This file has the backend for servers that the user has started and names by their addresses. It
-// also has Servers, the implementation of Instance that most backends use, and Find.
+// This file has the function Server, which makes a backend from the addresses of servers that the
+// user has started. It also has the function Find, and the type Servers, with which most backends
+// implement Instance.
 
 import (
 	"context"
@@ -16,8 +17,8 @@ import (
 )
 
 // LibraryFaults is the value of Kind.Faults for a server of which only the address is known. It
-// lists the faults that can be injected into an unmodified client library there: crashes, and the
-// faults that a proxy can cause without parsing the protocol.
+// lists what can be injected into a subject that connects to such a server by itself: crashes, and
+// the faults that a proxy can cause without parsing the protocol.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
 // TCPPrefix begins the name of a backend that is given as a list of addresses, in the form
@@ -28,13 +29,13 @@ const TCPPrefix = "tcp://"
 // connection.
 const dialTimeout = 10 * time.Second
 
-// Server returns a backend for one or more servers that are already running, and of which only the
-// addresses (host:port) are known. Its Open function fails if a server does not accept connections.
+// Server returns a backend for one or more servers that are already running. Only their addresses
+// (host:port) are known. The backend's Open function fails if a server does not accept connections.
 //
 // The backend has no Store, so it is for locks that use their own client library (see
 // subject.Spec.RealServer). A run gives each client a proxy in front of each server, and never
-// stops the servers. The data that the locks write is not removed afterwards, but it has names that
-// are unique to the run.
+// stops the servers. The data that the locks write is not removed afterwards. It does not disturb
+// later runs, because its names are unique to the run.
 func Server(name, address string, more ...string) Kind {
 	addresses := append([]string{address}, more...)
 	summary := "a server at " + address
@@ -106,8 +107,9 @@ type Servers struct {
 	// HostPorts has the address of each server that a client talks to. It is empty if the backend
 	// has no network.
 	HostPorts []string
-	// Directory, if not empty, takes the place of a server. Each world (see package world) creates
-	// a subdirectory in it, which the clients of that world share.
+	// Directory, if not empty, is a directory in which the locks are kept, instead of on a server.
+	// Each world (see package world) creates a subdirectory in it, which the clients of that world
+	// share.
 	Directory string
 	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
 	Dial func(ctx context.Context, via string) (*Connection, error)
@@ -162,8 +164,8 @@ func Addresses(i Instance, client int) []string {
 	return nil
 }
 
-// Directory returns the directory that takes the place of a server in i, or "" if there is no such
-// directory.
+// Directory returns the directory in which the Instance keeps its locks instead of on a server
+// (Servers.Directory), or "" if there is no such directory.
 func Directory(i Instance) string {
 	if local, ok := i.(*Servers); ok {
 		return local.Directory

@@ -1,8 +1,8 @@
 // Package linked finds a backend by name among those that are linked into a test binary.
 //
-// Package locktest must not import the servers, because every user would then depend on their SDKs.
-// Instead, the packages testbed and testbed/sdk register the servers here when they are imported,
-// as the drivers of database/sql do.
+// Package locktest must not import the backends that have a server, because every user would then
+// depend on the Go client libraries of those servers. Instead, importing the package testbed or
+// testbed/sdk registers those backends here, as with the drivers of database/sql.
 package linked
 
 import (
@@ -18,11 +18,12 @@ type Finder func(t testing.TB, name string) backend.Kind
 // finder is written only by init functions, so it needs no lock.
 var finder Finder = findBuiltIn
 
-// Register makes [Find] use f, which must also know all backends of the Finder that it replaces.
-// Register may be called only from an init function.
+// Register makes [Find] use f instead of the previous Finder. So f must also find every backend
+// that the previous Finder could find. Register may be called only from an init function.
 func Register(f Finder) { finder = f }
 
-// Find returns the backend with the given name. It ends the test as a [Finder] does.
+// Find returns the backend with the given name. It fails the test if there is no such backend, and
+// may skip the test if the backend's server is not installed.
 func Find(t testing.TB, name string) backend.Kind {
 	t.Helper()
 	return finder(t, name)
