@@ -121,8 +121,8 @@ func (c AcquireConfig) Validate() error {
 	)
 }
 
-// known returns an error if a value in given is not in all. what is the noun for a value in the
-// error message, such as "case".
+// known returns an error if the list given has a value that the list all lacks. The argument what
+// is the noun that the error message uses for a value, such as "case".
 func known[T ~string](what string, given, all []T) error {
 	for _, x := range given {
 		if !slices.Contains(all, x) {
@@ -133,8 +133,8 @@ func known[T ~string](what string, given, all []T) error {
 	return nil
 }
 
-// distinct returns an error if list has a value twice. what is the noun for a value in the error
-// message.
+// distinct returns an error if list has a value twice. The argument what is the noun that the error
+// message uses for a value.
 func distinct[T comparable](what string, list []T) error {
 	for i, x := range list {
 		if slices.Contains(list[:i], x) {
@@ -164,8 +164,9 @@ type row struct {
 	faults  fault.Plan // the faults to measure under
 }
 
-// rows returns a row for each combination of a case, a number of clients or a rate, and a set of
-// faults.
+// rows returns a row for each combination of parameters. A contended case is combined with each
+// number of clients, and any other case with each rate. Each of these is then combined with each
+// set of faults.
 func (c AcquireConfig) rows() (rows []row) {
 	for _, k := range c.Cases {
 		var variants []row
@@ -228,8 +229,8 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 }
 
 // acquireAnswer returns the sentences that sum up the result. They describe the first case that was
-// measured. If that case has only one cell, its sentence is short, and a second sentence describes
-// the hand-off, provided that it was measured.
+// measured. If that case has only one cell, its sentence is short. A second sentence then describes
+// HandOff, if HandOff was measured too.
 func acquireAnswer(cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
@@ -252,9 +253,10 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// acquire starts the clients, and calls the function each once for every row of c. each receives a
-// function that measures the row into a tally. The caller thus chooses the tally, which lets Peers
-// collect the samples of several calls in one cell.
+// acquire starts the clients, and calls the callback, named each, once for every row of c. The
+// callback receives the row, and a function that measures the row and adds the samples to a tally.
+// Because the callback chooses the tally, Peers can collect the samples from several calls of
+// acquire in one cell.
 func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
@@ -370,8 +372,9 @@ type turn struct {
 }
 
 // prepare returns the turns of an uncontended row: one for each sample, and one more for
-// countRequests. Each turn has a new lock, because a client may remember what happened to a lock
-// that it has used, and acquire it faster or slower as a result.
+// countRequests. Each turn has a new lock, so that the turns cannot affect each other. A client may
+// remember what happened to a lock that it has used, and may then acquire that lock faster or
+// slower.
 //
 // Unless the row has a fixed rate, prepare stops after half of a.duration, and so may return fewer
 // turns. It returns at least two.
@@ -379,7 +382,8 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
 		next := turn{len(turns) % 2, a.NewLock()}
-		// Give the lock the previous holder that the case calls for. FirstUse has none.
+		// Use the lock once, so that it has a previous holder: the other client for Uncontended,
+		// and the same client for Reacquire. FirstUse needs an unused lock.
 		if last, used := map[Case]int{Uncontended: 1 - next.client, Reacquire: next.client}[r.Case]; used {
 			_, err = a.cycle(last, next.lock, a.callLimit())
 		}
@@ -413,15 +417,15 @@ const (
 	// rate. It is well above the precision of timers, so that the schedule can be kept.
 	minInterval = 5 * time.Millisecond
 	// maxInFlight is about how many acquires may be in progress at once, unless the user sets a
-	// rate. SDKs keep a pool of about ten connections for each client, so with more acquires the
-	// two clients would keep opening new connections.
+	// rate. A store's SDK typically keeps a pool of about ten connections for each client. With
+	// more acquires in progress, the two clients would exhaust their pools and keep opening new
+	// connections.
 	maxInFlight = 16
 )
 
 // paced measures an uncontended case. Each acquire has a lock of its own, and starts on a fixed
 // schedule even if earlier acquires have not returned. If each acquire waited for the previous one,
-// an outage would delay only a single sample however long it lasted, and the quantiles would hide
-// it.
+// even a long outage would delay only a single sample, and would not show in the quantiles.
 func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	// Choose the time between the starts of two acquires.
 	interval := max(minInterval, 2*a.idleCycle, a.currentCycle/maxInFlight)
@@ -436,7 +440,7 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)
 	} else {
-		// Spread the acquires over at least one period of the partitions, if there are any.
+		// If there is a recurring partition, spread the acquires over at least one of its periods.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
 	stopBaseline, err := a.startBaseline(r, interval)
@@ -473,8 +477,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	return nil
 }
 
-// addAcquire adds the duration of an acquire to t. An acquire that was not granted counts as stuck,
-// unless the run has been interrupted.
+// addAcquire adds the duration of an acquire to t. An acquire that was not granted in time gives no
+// sample. It is counted as stuck, unless the run has been interrupted.
 func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 	switch {
 	case times.Granted != 0:
@@ -486,11 +490,12 @@ func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 }
 
 // startBaseline starts to measure the baseline, which is the time of one raw conditional write to
-// the store, without any lock library. It makes one write halfway between every two acquires,
-// through the same proxy as client 0. stop ends the writes and returns their durations.
+// the store, without any lock library. It makes one write halfway between the starts of two
+// consecutive acquires, through the same proxy as client 0. The returned function stop ends the
+// writes and returns their durations.
 //
-// No writes are made if the backend does not offer them, if a fault could make one fail, or if the
-// user has set the rate.
+// No writes are made if the backend does not offer them, if a fault could make a write fail, or if
+// the user has set the rate.
 func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []time.Duration, err error) {
 	none := func() []time.Duration { return nil }
 	if has(r.faults, fault.Partition, fault.PacketLoss) || r.rate > 0 {

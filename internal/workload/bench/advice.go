@@ -1,7 +1,7 @@
 package bench
 
-// This file writes the result of Tune (see tune.go): the answer, which advises a lease setting or
-// says why there is none, and a cell for each setting that was measured.
+// This file writes the result of Tune (see tune.go): the answer, and a cell for each setting that
+// was measured. The answer advises a lease setting, or says why no setting can be advised.
 
 import (
 	"cmp"
@@ -62,9 +62,10 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// reject marks the result as failed because no setting can be advised, and returns answer, which
-// gives the reason. If the host was overloaded, the host may be to blame instead of the lock.
-// reject then marks the result only as incomplete, and adds a warning to the answer.
+// reject marks the result as failed because no setting can be advised. The argument answer gives
+// the reason, and reject returns it. If the host was overloaded, the host may be to blame instead
+// of the lock. The result is then marked only as incomplete, and the returned answer begins by
+// saying so.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
@@ -90,17 +91,20 @@ func describeNeeds(n result.Needs) string {
 
 // describe returns sentences that state the setting and its figures, such as "ttl 9s, renew every
 // 3s: fails over within 10s ...". The text begins in the middle of a sentence, so the caller must
-// put words such as "Use " before it. evidence is inserted at the end of the first sentence.
+// put words such as "Use " before it. The argument evidence is a phrase that is inserted at the end
+// of the first sentence.
 func (s *setting) describe(evidence string) string {
 	text := "ttl " + s.ttl.String()
-	// With uses, the renewal interval is left out, because each use has its own.
+	// If the setting has uses, leave the renewal interval out, because each use has its own
+	// interval.
 	if len(s.uses) > 0 {
 		text += " for " + list(s.usesWhere(func(Use) bool { return true }))
 	} else if s.renews {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
-	// either lists the kinds of outage whose search satisfies f, as in "hold, partition or pause".
+	// The function either lists the kinds of outage whose search satisfies f, as in "hold,
+	// partition or pause". A search has the outcomes of all outages of one kind; see setting.go.
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
@@ -110,7 +114,7 @@ func (s *setting) describe(evidence string) string {
 	}
 	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
 
-	// Add a warning for each weakness that the measurements have shown.
+	// Add a sentence for each weakness that the measurements have shown.
 	if !s.renews {
 		text += " The lock is not renewed, so work must end within the ttl."
 	}
@@ -137,9 +141,9 @@ func (s *setting) usesWhere(f func(Use) bool) (names []string) {
 	return names
 }
 
-// actualRenew returns the interval at which the holder really renews. This is the interval that the
-// lock was asked to use, unless a complete measurement saw an interval that differs from it by more
-// than a quarter.
+// actualRenew returns the interval at which the holder really renews. Normally this is the interval
+// that the lock was asked to use. If the observed interval differs from that by more than a
+// quarter, and the measurement was complete, actualRenew returns the observed interval.
 func (s *setting) actualRenew() time.Duration {
 	if !s.partial && s.renewedEvery > 0 && (s.renewedEvery-s.renew).Abs() > s.renew/4 {
 		return s.renewedEvery
@@ -189,9 +193,10 @@ func (t *tuner) addSetting(s *setting) {
 	t.noteLimits(s)
 }
 
-// noteLimits adds notes to the result about what the cell of s does not show: the uses that survive
-// less than the lock itself, the faults that could not be injected, the histories that could not be
-// checked, and a renewal interval that the lock did not follow.
+// noteLimits adds notes to the result about what the cell of s does not show. There is a note if a
+// use survives only shorter outages than the lock itself, if a fault could not be injected, or if a
+// history could not be checked. Another note says that the lock did not follow the renewal
+// interval.
 func (t *tuner) noteLimits(s *setting) {
 	tallies := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
 	skipped := []error{s.skew.skipped}

@@ -1,9 +1,10 @@
 package bench
 
 // This file has the Failover benchmark for an application. An application is a whole program that
-// runs as several replicas, which either elect a leader or share tasks from a queue. Its lock
-// cannot be called directly, so the benchmark makes the working replica fail, and times the
-// interruption of the work.
+// runs as several replicas, which either elect a leader or share tasks from a queue. The
+// application's lock cannot be called directly. So the benchmark makes the working replica fail,
+// and times the interruption of the work. Each such experiment, called a trial, gives at most one
+// sample.
 
 import (
 	"cmp"
@@ -138,8 +139,8 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 	return nil
 }
 
-// applicationFailures returns the failures to measure for an application whose run without a fault
-// was calm: c.Failures, or else the default.
+// applicationFailures returns the failures to measure for an application. These are c.Failures or,
+// by default, a crash and a partition. The argument calm is the application's run without a fault.
 func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effect {
 	if len(c.Failures) > 0 {
 		return c.Failures
@@ -174,8 +175,8 @@ func (t *tally) addRedelivery(r *executor.Result) {
 	case wait > 0:
 		t.add(wait)
 	case task.Runs[0].To != history.Forever:
-		// The task did not begin again, but its first run finished after all, for example
-		// after a pause. The sample is the time until it finished.
+		// The task did not begin again, but the replica that had begun it finished it after all,
+		// for example after a pause. The sample is the time until it finished.
 		t.add(task.Runs[0].To - r.Firings[0].At)
 	default:
 		// The task neither began again nor finished before the trial ended.
@@ -184,8 +185,9 @@ func (t *tally) addRedelivery(r *executor.Result) {
 }
 
 // addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
-// from the last unit of work of the victim, which is the replica that was made to fail, until
-// another replica first makes progress. If no other replica does, the sample counts as stuck.
+// from the failed replica's last work until another replica first advances the work (see
+// worklog.Progress). If no other replica does so, the trial gives no sample and is counted as
+// stuck.
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
 	advances := worklog.Progress(r.Params.Profile.Work)

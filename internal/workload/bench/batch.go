@@ -33,17 +33,18 @@ type batch struct {
 	// awaited[i] is the waiter's acquisition of locks[i]. It is nil if the holder was never granted
 	// that lock.
 	awaited []*executor.Acquisition
-	// harmed says that a fault may have cost the holder its locks. The method end then replaces the
-	// holder with a new client, because a library need not recover from losing its session with the
-	// server.
+	// harmed says that a fault may have cost the holder its locks. The method batch.end then
+	// replaces the holder with a new client, because a library need not recover from losing its
+	// session with the server.
 	harmed bool
 	// restart starts the holder again after a crash. It is nil unless the holder has crashed.
 	restart func() error
 }
 
-// newBatch makes the client holder acquire n new locks, and the client waiter ask for each of them.
-// It returns when the holder has all the locks and the waiter has been told to ask for the last.
-// The caller must call the batch's end method, even after an error.
+// newBatch makes the holder acquire n new locks, and makes the waiter ask for each of them. The
+// arguments holder and waiter are numbers of clients. newBatch returns when the holder has all the
+// locks and the waiter's acquires have been started. The caller must call the batch's end method,
+// even after an error.
 func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, error) {
 	b := &batch{
 		session: s,
@@ -60,9 +61,9 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 		b.locks[i] = s.NewLock()
 		b.held[i] = s.Acquire(holder, b.locks[i])
 		if b.held[i].Wait(limit) {
-			// The waiter asks after a random delay, so that its polls are not in step with the
-			// holder's renewals. The delay ends before the last slot begins, because a longer one
-			// would hold up the caller's fault.
+			// The waiter asks after a random delay, so that its polls are not synchronized with the
+			// holder's renewals. The delay ends within the renewal interval, because newBatch waits
+			// for it, and the caller can inject its fault only after newBatch has returned.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])
 		}
@@ -86,8 +87,9 @@ func (b *batch) keeps(i int) bool {
 	return !b.awaited[i].Granted() && (b.held[i].Valid() || b.held[i].Check(b.limit))
 }
 
-// keepsAll reports whether the holder still has all its locks. Unlike keeps, it always asks the
-// holder, which may make the holder send requests and so discover a loss.
+// keepsAll reports whether the holder still has all its locks. Unlike batch.keeps, it makes the
+// holder query even the leases that look valid. For a query, the holder may send requests, and so
+// discover a loss.
 func (b *batch) keepsAll() bool {
 	var lost atomic.Bool
 	b.each(len(b.locks), func(i int) {
@@ -124,31 +126,36 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// onRequest lists the outages that cannot be set to begin at a request. It maps each to a fault
-// that can, and that does to a single request what the outage does to all requests.
+// onRequest lists the kinds of outage that cannot take a trigger, and so cannot begin at a chosen
+// request. It maps each kind to a substitute fault that can take a trigger. The substitute does to
+// a single request what the outage does to all requests.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
-// beginAtRequest starts an outage of the holder at the request that the trigger picks. The holder's
-// next requests are renewals, so the caller can time the outage relative to a renewal. If the
-// holder sends no such request within a ttl, or the trigger is not supported, the outage starts
-// without one.
+// beginAtRequest starts an outage of the holder at the request that the trigger picks. A holder
+// that has all its locks sends only renewals, so the caller can time the outage relative to a
+// renewal. If the holder does not send the chosen request within a ttl, or the trigger is not
+// supported, the outage starts without waiting any longer.
 //
-// beginAtRequest returns once the outage has begun. began is the time at which it did, and end ends
-// it.
+// beginAtRequest returns once the outage has begun. It returns a function that ends the outage, and
+// the time at which the outage began.
 func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
-	// plain is the outage without a trigger, and targeted is the fault that waits for the request.
-	// For an outage in onRequest, targeted hits only that request, and plain takes over from there.
+	// The fault named plain is the outage without a trigger. The fault named targeted waits for the
+	// chosen request. Normally the targeted fault is the outage itself. For an outage in onRequest,
+	// it is the substitute, which hits only that request, and the plain fault then hits the later
+	// requests.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
 	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
 	if targeted.Effect != outage {
-		// A fault that hits a single message has a fixed moment of its own.
+		// The substitute's effect already determines at which point of the request it fires, so the
+		// trigger must not say.
 		targeted.Moment = ""
 	}
 	endPlain := func() error { return nil }
 	endTargeted, err := b.Inject(targeted, func() {
-		// Start the real outage right here, because otherwise the holder's retry could get through.
+		// If only the substitute has fired, start the real outage in this callback. Any later, the
+		// holder's retry of the request could get through.
 		if targeted.Effect != outage {
 			endPlain, plainErr = b.inject(plain, nil)
 		}
@@ -181,8 +188,8 @@ func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 const maxRounding = 4
 
 // renews reports whether the lock renews its leases. It finds out by leaving a holder undisturbed
-// for longer than one lease, and seeing whether a waiter gets the lock. Any overlap of the two is
-// recorded in t.
+// for longer than one lease, and seeing whether a waiter gets the lock. Any overlap of the holder
+// and the waiter is recorded in t.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
@@ -199,9 +206,9 @@ func (s *session) renews(t *tally) (bool, error) {
 		s.Until(s.PollEvery, b.taken)
 	}
 	// A holder that neither renews nor has a deadline cannot know that its lease has ended, so it
-	// overlaps with the waiter. That overlap is discarded, because no other measurement leaves such
-	// a holder alone for a whole lease. An overlap still counts if the waiter got the lock well
-	// before the lease was over.
+	// overlaps with the waiter. This test itself provokes that overlap: the other measurements
+	// never let such a holder outlast its lease. So the overlap is recorded in a tally that is
+	// thrown away. It still counts if the waiter got the lock well before the lease was over.
 	if b.taken() && silent() && !b.held[0].HasDeadline() &&
 		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
 		t = new(tally)

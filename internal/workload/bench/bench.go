@@ -22,8 +22,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// DefaultTTL is the ttl of a Target that sets none. It is short because measuring a failover takes
-// about a ttl, and it is no shorter because etcd grants no lease under two seconds.
+// DefaultTTL is the ttl of a Target that sets none. A short ttl saves time, because measuring a
+// failover takes about one ttl. Two seconds is the shortest lease that etcd grants.
 const DefaultTTL = 2 * time.Second
 
 // DefaultSamples is the default number of samples in a cell. It is a round number above 368, which
@@ -43,7 +43,8 @@ type Target struct {
 	TTL time.Duration
 	// RenewEvery is how often the lock is asked to renew its lease. Zero means a third of the ttl.
 	RenewEvery time.Duration
-	// Progress, if not nil, is called with a short description of each step as the step begins.
+	// Progress, if not nil, is called whenever a new part of the benchmark begins, with a short
+	// description of that part.
 	Progress func(step string)
 }
 
@@ -81,7 +82,7 @@ func (t Target) name() string {
 	return t.Subject.Name
 }
 
-// progress formats the description of a step and passes it to t.Progress, if that is set.
+// progress formats a message and passes it to t.Progress, unless t.Progress is nil.
 func (t Target) progress(format string, args ...any) {
 	if t.Progress != nil {
 		t.Progress(fmt.Sprintf(format, args...))
@@ -92,7 +93,8 @@ func (t Target) progress(format string, args ...any) {
 // measured.
 type benchmark struct {
 	*result.Result
-	// lab starts the server and the clients. It keeps the server running between calls of run.
+	// lab starts the server and the clients. It keeps the server running from one call of
+	// benchmark.run to the next.
 	lab executor.Lab
 }
 
@@ -129,9 +131,10 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 	})
 }
 
-// finish stops the server and returns the completed result. answer is the sentence that sums up the
-// measurements, and err is the error that ended them early, or nil. After an error the result is
-// marked as incomplete. If ctx has ended, err is dropped, because the user has asked to stop.
+// finish stops the server and returns the completed result. The argument answer is the sentence
+// that sums up the measurements. err is the error that ended the measurements early, or nil. After
+// an error the result is marked as incomplete. If ctx has ended, err is dropped, because the user
+// has asked to stop.
 func (b *benchmark) finish(ctx context.Context, err error, answer string) (*result.Result, error) {
 	b.Answer = answer
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
@@ -167,8 +170,9 @@ type session struct {
 	target Target
 	// clients is the number of clients.
 	clients int
-	// blind is set when session.renews finds that a holder cannot know when its lease ends, because
-	// the lease is not renewed and has no deadline. The result then gets a note.
+	// blind reports that a holder cannot know when its lease ends, because the lease is not renewed
+	// and has no deadline. The method session.renews sets blind, and benchmark.run then adds a note
+	// to the result.
 	blind bool
 }
 
@@ -208,8 +212,9 @@ func (s *session) cycle(client int, lock string, limit time.Duration) (executor.
 	return a.Times(), cmp.Or(s.Err(), err)
 }
 
-// cycleTime returns the median time that it takes to acquire and release a new lock, over n cycles
-// by clients 0 and 1 in turn. The time is at least a microsecond, because callers divide by it.
+// cycleTime returns the median time that it takes to acquire and release a new lock. It measures n
+// such cycles, alternating between clients 0 and 1. The time is at least a microsecond, because
+// callers divide by it.
 func (s *session) cycleTime(n int) (time.Duration, error) {
 	var took []time.Duration
 	for i := range n {

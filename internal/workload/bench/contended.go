@@ -15,11 +15,12 @@ import (
 // interval.
 const maxQueues = 8
 
-// handOffs measures the case HandOff with n clients. It adds samples to t for as long as w is open.
+// handOffs measures the case HandOff with n clients. It adds samples to t until the window w says
+// to stop.
 func (a *acquirer) handOffs(n int, w window, t *tally) {
-	// Use only as many locks as leave the server idle half of the time. This assumes that each of
-	// the n clients polls each lock once in a.PollEvery, and that a poll costs half as much as an
-	// acquire and release.
+	// Limit the number of locks, so that the waiters' polls keep the server busy for at most half
+	// of the time. The estimate assumes that each of the n clients polls each lock once in
+	// a.PollEvery, and that a poll costs half as much as an acquire and release.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
 	a.each(queues, func(int) {
 		lock := a.NewLock()
@@ -59,8 +60,9 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	holder := next(-1)
 	a.Sleep(min(a.PollEvery+time.Duration(n)*a.currentCycle, a.TTL/2))
 	for holder >= 0 && a.open(w, t) {
-		// Hold the lock until the previous holder is waiting again. Then hold it for a random time
-		// more, so that releases fall evenly between the waiters' polls.
+		// Hold the lock until the previous holder is waiting again. Then hold it for a further
+		// random time, so that a release is equally likely at any point between two polls of a
+		// waiter.
 		a.Sleep(2*a.currentCycle + a.Random(a.PollEvery))
 		old := queue[holder]
 		released := a.Go(func() { _ = old.Release(a.limit) })
@@ -84,8 +86,8 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 // lock admits two holders at once, their holds overlap in the history.
 const burstHold = time.Millisecond
 
-// bursts measures the case Burst with n clients. It repeats the burst, and adds samples to t, for
-// as long as w is open.
+// bursts measures the case Burst with n clients. In a burst, all n clients ask for one free lock at
+// the same moment. bursts repeats this and adds samples to t, until the window w says to stop.
 func (a *acquirer) bursts(n int, w window, t *tally) {
 	lock := a.NewLock()
 	// Use the lock once, so that the first burst does not include the cost of creating it.

@@ -9,9 +9,9 @@
 //     setting.go, advice.go).
 //   - [Peers] compares several locks on one server (peers.go).
 //
-// Every benchmark runs as an [executor.RunSpec]. It therefore has the same clients, proxies and
-// faults as a run of locksim, works in the simulator as well as on a real server, and has its
-// history checked for mutual exclusion.
+// Every benchmark is run by package executor, as an [executor.RunSpec]. A benchmark therefore has
+// the same clients, proxies and faults as a run of locksim. It works in the simulator as well as on
+// a real server, and its history is checked for mutual exclusion.
 //
 // The benchmarks print nothing. Each returns a [result.Result]. If an error ends a benchmark
 // early, it still returns what it has measured so far, marked as incomplete.
@@ -25,7 +25,14 @@
 //   - A batch is a set of locks that one client, the holder, holds while another client, the
 //     waiter, waits for them. One fault then gives a sample for each lock (batch.go).
 //   - A failover is the time from a holder's failure until the waiter has the lock.
-//   - An outage is a time in which a holder cannot reach the server, but after which it recovers.
+//   - An outage is a limited time in which a holder cannot reach the server. The holder survives
+//     the outage if it still has its locks afterwards.
+//   - A setting is a ttl together with a renewal interval.
+//   - The needs are the limits that the user of Tune sets: the longest acceptable failover, and the
+//     outage that a holder must survive.
+//   - A trial is one experiment of Tune, such as one outage. The final trial tests the best setting
+//     once more.
+//   - A use is a way to run a lock, such as directly or in a leader election; see [Use].
 //   - An overlap is a time in which two clients hold the same lock.
 //   - The conditions are background faults, such as latency, under which a lock is measured
 //     (faults.go).

@@ -19,8 +19,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// NoFailure is a value for FailoverConfig.Failures that leaves the holder healthy. Its cell counts
-// false failovers, which are the locks that the holder loses anyway.
+// NoFailure is a value for FailoverConfig.Failures that leaves the holder healthy. The cell for
+// NoFailure counts false failovers: the locks that the holder loses although it is healthy.
 const NoFailure fault.Effect = "none"
 
 // Failures lists the failures that Failover can measure for a lock library. fault.StoreRestart
@@ -48,23 +48,23 @@ type FailoverConfig struct {
 	// Samples is the number of failovers to time for each cell. Zero means DefaultSamples, or
 	// DefaultApplicationSamples for an application.
 	Samples int
-	// Duration is the time after which a cell ends even if it has fewer trials. Zero means
+	// Duration is the time after which a cell ends even if it has fewer samples. Zero means
 	// DefaultFailoverTTLs times the ttl.
 	Duration time.Duration
-	// Parallel is the number of locks that the holder has when it fails. Each lock gives one trial.
-	// Zero means a number that suits the speed of the server.
+	// Parallel is the number of locks that the holder has when it fails. Each lock gives one
+	// sample. Zero means a number that suits the speed of the server.
 	Parallel int
 }
 
 // DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. It leaves
-// time for the default number of trials, which take at least eight batches of locks, at two to
-// three ttl for each batch.
+// time for the default number of samples. Those samples need at least eight batches of locks, and
+// each batch takes two to three times the ttl.
 const DefaultFailoverTTLs = 24
 
-// minParallel and maxParallel bound the default of FailoverConfig.Parallel. The maximum forces the
-// default number of trials into at least eight batches. Several batches are needed because some
-// libraries renew all their locks at once, so that all locks of one batch fail at the same point
-// between two renewals.
+// minParallel and maxParallel bound the default of FailoverConfig.Parallel. With this maximum, the
+// default number of samples takes at least eight batches. Several batches are needed because some
+// libraries renew all their locks at once. A failure then hits all locks of one batch at the same
+// point between two renewals, and their samples are nearly the same.
 const minParallel, maxParallel = 5, DefaultSamples / 8
 
 // Validate checks c without starting a server.
@@ -123,7 +123,7 @@ func failoverAnswer(cells []result.Cell) string {
 }
 
 // failover starts the clients, and adds a cell for each combination of a failure and a set of
-// background faults. labels returns the labels of the cell for such a combination.
+// background faults. The callback labels returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
 	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
@@ -138,8 +138,8 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
 				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
-				// Overlaps that newFailer has seen have no cell of their own, so the first cell
-				// reports them.
+				// newFailer may have seen overlaps while it tested the lock. That test has no cell
+				// of its own, so the first cell reports the overlaps.
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
@@ -168,16 +168,16 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 }
 
 // noteIgnoredTTL adds a note to the result if the failovers in t took much more or much less time
-// than the ttl, which suggests that the lock does not use the ttl that it is given. It adds no note
-// if the background faults could explain the difference.
+// than the ttl. Such a difference suggests that the lock does not use the ttl that it is given.
+// There is no note if the background faults could explain the difference.
 func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, faults fault.Plan) {
 	if has(faults, fault.Partition, fault.PacketLoss, fault.ClockOffset) ||
 		size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
 		return
 	}
 	median := time.Duration(result.Median(t.samples))
-	// Only after a partition is a fast failover suspicious. A lock that is tied to a connection is
-	// rightly free as soon as a crash closes the connection.
+	// A fast failover is suspicious only after a partition. A crash closes the holder's connection,
+	// which rightly frees a lock that is tied to that connection.
 	tooFast := len(t.samples) > 0 && median < s.TTL/3 && failure == fault.Partition
 	tooSlow := len(t.samples) > 0 && median > 2*s.TTL
 	if t.stuck > 0 || tooFast || tooSlow {
@@ -228,8 +228,8 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 }
 
 // parallel returns how many locks a batch can have without overloading the server, but at least
-// minParallel and at most limit. It assumes that, in each renewal interval, a held lock with a
-// waiter costs the server as much as acquiring and releasing a free lock twice.
+// minParallel and at most limit. It estimates the cost of one lock with a holder and a waiter: in
+// each renewal interval, the server does as much work as for two acquires and two releases.
 func (s *session) parallel(limit int) (int, error) {
 	cycle, err := s.cycleTime(2 * warmUpCycles)
 	if err != nil {
@@ -252,10 +252,10 @@ func (s *session) canInject(f fault.Effect) error {
 // holder fail, and repeats until there are enough samples or the time is up. faults are the
 // background faults.
 //
-// If faults has a recurring partition, the waiter's partitions do not run on a schedule of their
-// own. Setting up a batch waits out any partition, so the failure that follows would seldom meet
-// one. Instead, the waiter's partitions start anew with each failure, and successive batches fail
-// in successive parts of the partitions' period.
+// A recurring partition of the waiter needs special care. If it recurred on a fixed schedule, few
+// failures would coincide with it, because a failure follows the setup of a batch, and the setup
+// waits until any partition is over. So the waiter's partitions start anew with each failure. Their
+// period is divided into PartitionPeriod parts, and each batch fails in the next part.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
@@ -275,14 +275,14 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	if partition > 0 {
 		minBatches = PartitionPeriod // one batch for each part of the period
 	}
-	// batches is the number of batches that the trials are expected to take.
+	// batches is the number of batches that are expected to be needed for all samples.
 	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
 	// lost counts the locks that the holder lost before it was made to fail.
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		// Shrink the last batch to the trials that remain. With partitions, all batches keep the
-		// same size, so that each part of the period has the same weight.
+		// Make the last batch smaller if fewer samples are missing. With a recurring partition, all
+		// batches keep the same size, so that each part of the period has the same weight.
 		if partition == 0 {
 			n = min(n, max(f.c.Samples-t.count(), minParallel))
 		}
@@ -319,8 +319,8 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 }
 
 // fail injects the failure, and adds to t the time until the waiter takes over each lock. It
-// returns the number of locks that the holder had already lost before the failure, which give no
-// sample.
+// returns the number of locks that the holder had already lost before the failure. Those locks give
+// no sample.
 func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	defer b.timing(t)()
 	kept := b.kept()
@@ -341,7 +341,7 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	}
 	b.harmed = true
 	if failure == fault.Crash {
-		// Ending a crash restarts the holder, which is left to batch.end.
+		// Ending a crash starts the holder again. Leave that to batch.end.
 		b.restart = heal
 		heal = func() error { return nil }
 	}
@@ -356,9 +356,10 @@ func (b *batch) kept() []bool {
 }
 
 // takeOver waits until the waiter has taken over the locks after a failure, and then calls heal to
-// end the failure. kept says which locks the holder still had just before the failure, and began is
-// when the failure began. For each kept lock, takeOver adds to t the time from began until the
-// waiter's grant. It returns the number of locks that the holder had lost before began.
+// end the failure. The slice kept says which locks the holder still had just before the failure,
+// and the argument began is the time of the failure. For each of those locks, takeOver adds to t
+// the time from the failure until the waiter's grant. It returns the number of locks that the
+// holder had lost before the failure.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))
@@ -367,9 +368,9 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 		switch at := b.awaited[i].Times().Granted; {
 		case granted && at >= began:
 			t.add(at - began)
-			// Ask the old holder whether it still holds the lock, so that the history shows an
-			// overlap if it does. Do not wait for the answer here, because the holder may be unable
-			// to give one until the failure has ended.
+			// Ask the old holder whether it still holds the lock, because a yes makes the history
+			// show an overlap. Do not wait for the answer here, because the holder may be unable to
+			// answer until the failure has ended.
 			checks[i] = b.Go(func() { b.held[i].Check(2 * b.limit) })
 		case granted || !kept[i]:
 			notKept.Add(1)
@@ -386,9 +387,9 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 	return int(notKept.Load()), err
 }
 
-// watch measures the cell of NoFailure. It leaves a healthy holder with a batch of locks for the
-// time span, and adds to t the number of locks lost per hour of holding, with a confidence
-// interval. limit is how long to wait for one call of a client.
+// watch measures the cell of NoFailure. It lets a healthy holder keep a batch of locks for the
+// duration span. It then adds a metric to t: the number of lost locks per hour of holding, with a
+// confidence interval. limit is how long to wait for one call of a client.
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {

@@ -1,8 +1,8 @@
 package bench
 
 // This file has the conditions, which are the background faults under which a lock can be measured,
-// such as latency or recurring partitions. It validates them, turns them into labels, and applies
-// them to the clients.
+// such as latency or recurring partitions. The code here validates the conditions, turns them into
+// labels, and applies them to the clients.
 
 import (
 	"cmp"
@@ -18,8 +18,9 @@ import (
 )
 
 // PartitionPeriod is the time from the start of one recurring partition to the start of the next,
-// in multiples of the partition's Duration. A client is thus cut off for a fifth of the time, which
-// is enough to show in the p99 of a measurement and too little to dominate the p50.
+// in multiples of the partition's Duration. A client is thus cut off for a fifth of the time. That
+// is enough to show in the 99th percentile (p99) of the samples, and too little to dominate the
+// median (p50).
 const PartitionPeriod = 5
 
 // The largest faults that are accepted. With larger ones, a measurement would hardly ever end.
@@ -29,8 +30,8 @@ const (
 )
 
 // Conditions lists the kinds of fault under which a lock can be measured. The benchmarks take these
-// faults as a fault.Plan, and apply each fault to every client. They ignore the fault's target and
-// trigger.
+// faults as a fault.Plan, and apply each fault to every client. A fault's Target and Trigger are
+// ignored.
 //
 //   - A partition recurs. It cuts a client off for its Duration, once in every PartitionPeriod
 //     times that Duration. Each client's partitions begin at a random time. All other faults last
@@ -72,7 +73,7 @@ func split(p fault.Plan) (steady, recurring fault.Plan) {
 	return steady, recurring
 }
 
-// clockSkew returns the plan in which the clients' wall clocks differ by d.
+// clockSkew returns the background fault that makes the clients' wall clocks differ by d.
 func clockSkew(d time.Duration) fault.Plan {
 	return fault.Plan{{Effect: fault.ClockOffset, Amount: int64(d)}}
 }
@@ -81,8 +82,8 @@ func clockSkew(d time.Duration) fault.Plan {
 // set.
 type conditions []fault.Plan
 
-// validate returns an error if c has the same set twice, or a fault that is not among the
-// [Conditions], is malformed or is too large.
+// validate returns an error if c has the same set twice, or has an invalid fault. A fault is
+// invalid if it is malformed, too large, or not among the [Conditions].
 func (c conditions) validate() error {
 	for i, p := range c {
 		if slices.ContainsFunc(c[:i], func(other fault.Plan) bool { return slices.Equal(p, other) }) {
@@ -113,8 +114,8 @@ func (c conditions) orNone() conditions {
 }
 
 // labels returns the labels of a cell that is measured under p, which is one of the sets in c.
-// There is a label for each effect that occurs anywhere in c, with a size of 0 if p lacks the
-// effect, so that all cells of a result have the same keys.
+// There is a label for each effect that occurs anywhere in c, so that all cells of a result have
+// the same keys. The label's value is the size of the fault in p, or 0 if p lacks the effect.
 func (c conditions) labels(p fault.Plan) (labels []result.Label) {
 	for _, e := range Conditions() {
 		if has(slices.Concat(c...), e) {
@@ -144,14 +145,15 @@ func (s *session) inject(f fault.Fault, fired func()) (end func() error, err err
 }
 
 // supported returns an error if one of the faults cannot be injected. It starts each fault and ends
-// it at once. Benchmarks call it first, so that they do not fail after minutes of measuring.
+// it at once. Benchmarks call supported before they measure, so that an unsupported fault is not
+// discovered only minutes later.
 func (s *session) supported(faults ...fault.Fault) error {
 	for _, f := range faults {
 		end, err := s.inject(f, nil)
 		if err != nil {
 			return err
 		}
-		_ = end() // ending can fail only for a fault of the server, and these are faults of clients
+		_ = end() // only the end of a server fault can fail, and f hits a client
 	}
 	return nil
 }
@@ -198,11 +200,12 @@ func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	return s.inject(f, nil)
 }
 
-// flap injects f again and again until stop is called. Each period has the fault for f.Duration,
-// followed by a gap that makes the period PartitionPeriod times as long.
+// flap injects f again and again until stop is called. Each period lasts PartitionPeriod times
+// f.Duration. The fault is active for the first f.Duration of the period, and the rest is a gap.
 //
-// phase is how far into a period flap begins. For example, with a Duration of 1s, a phase of 0.25s
-// starts the fault at once for the remaining 0.75s, and a phase of 3s starts it after 2s.
+// The argument phase is the part of the first period that counts as already over. For example, with
+// a Duration of 1s, a phase of 0.25s starts the fault at once for the remaining 0.75s, and a phase
+// of 3s starts it after 2s.
 func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {
 	length := f.Duration
 	var stopped atomic.Bool

@@ -1,7 +1,11 @@
 package bench
 
 // This file has the Peers benchmark, which compares several locks. It runs parts of Acquire and
-// Failover for each lock, and then compares each lock's medians with those of the first lock.
+// Failover for each lock, and then compares each lock's medians with those of the first lock. The
+// other locks are called its peers.
+//
+// The acquires are measured in rounds. In each round, every lock is measured once, which is called
+// the lock's turn.
 
 import (
 	"cmp"
@@ -29,31 +33,34 @@ type PeersConfig struct {
 	Clients int
 	// Faults has the background faults under which all locks are measured; see [Conditions].
 	Faults fault.Plan
-	// Samples is the number of acquires to time for each lock and case. They are taken in rounds, in
-	// each of which every lock has one turn at being measured. Zero means DefaultPeersSamples.
+	// Samples is the number of acquires to time for each lock and case. The samples are spread over
+	// several rounds. Zero means DefaultPeersSamples.
 	Samples int
 }
 
 const (
-	// DefaultPeersSamples is the default of PeersConfig.Samples. Every second round takes the locks
-	// in reverse order, so two rounds are the fewest that favor no lock by its position.
+	// DefaultPeersSamples is the default of PeersConfig.Samples. It makes two rounds. The second
+	// round measures the locks in reverse order, so that no lock gains from being measured early or
+	// late.
 	DefaultPeersSamples = 2 * roundSamples
-	// roundSamples is the most samples that a lock takes for each case in one round.
+	// roundSamples is the greatest number of samples that one round takes for each lock and case.
 	roundSamples = 100
 	// roundDuration is the time after which a case ends even if samples are missing.
 	roundDuration = 2 * time.Second
-	// roundFailovers is the number of failovers that each round adds for a lock. The failovers are
-	// all measured after the last round, with half this number of locks failing at a time.
+	// roundFailovers, multiplied by the number of rounds, is the number of failovers to time for
+	// each subject. The failovers are all measured after the last round, in batches of
+	// roundFailovers/2 locks.
 	roundFailovers = 30
 )
 
 const (
-	// minDifference is the ratio that two medians must exceed for one lock to be called faster.
-	// Disjoint confidence intervals are required too, but are not enough, because they do not
-	// account for a change in the host's speed between the locks' turns.
+	// minDifference is the ratio that two medians must exceed for one lock to be called faster. The
+	// confidence intervals of the medians must be disjoint too. That alone is not enough, because
+	// the intervals do not account for a change in the host's speed between the locks' turns.
 	minDifference = 1.1
 	// maxAlike limits the uncertainty with which two locks may be called about the same. Even at
-	// the far ends of their confidence intervals, the ratio of their medians must not exceed it.
+	// the far ends of their confidence intervals, the ratio of their medians must not exceed
+	// maxAlike.
 	maxAlike = 1.25
 )
 
@@ -192,13 +199,13 @@ func peerNames(targets []Target) []string {
 
 // compare compares the cells of each peer with the cells of the first lock, names[0], and records
 // the outcome in the peer's cells. It returns sentences that say in which cases each peer is faster
-// or slower. A lock that had two holders at once gets a sentence about that instead, which comes
-// first.
+// or slower. If a lock had two holders at once, its sentence says only that, and comes before the
+// other sentences.
 func compare(cells []result.Cell, names []string) string {
 	var sentences []string
 	for _, name := range names {
 		var broken []string            // the cases in which this lock had two holders
-		cases := map[string][]string{} // the other cases, keyed by a verdict such as result.Faster
+		cases := map[string][]string{} // the other cases, keyed by an outcome such as result.Faster
 		for i := range cells {
 			c := &cells[i]
 			which := c.Label(result.CaseLabel)
@@ -233,9 +240,9 @@ func compare(cells []result.Cell, names []string) string {
 	return strings.Join(sentences, " ")
 }
 
-// compareCell compares the median of c with the median of reference, and returns a verdict such as
-// result.Faster. It adds the ratio of the medians to c as a metric, and makes the verdict c's
-// remark unless c has one. It returns "" if either cell has no median.
+// compareCell compares the medians of the cells c and reference, and returns an outcome such as
+// result.Faster. It adds the ratio of the medians to c as a metric. The outcome becomes the remark
+// of c, unless c already has a remark. It returns "" if either cell has no median.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := c.Distribution().Quantile(0.5)
 	r, refOK := reference.Distribution().Quantile(0.5)

@@ -1,8 +1,9 @@
 package bench
 
 // This file measures one lease setting, which is a ttl and a renewal interval, for Tune (see
-// tune.go). It finds how long a failover takes, how long an outage a holder survives, how much
-// clock skew the lock tolerates, and how many requests the lock sends.
+// tune.go). It finds the failover time, the longest outage that a holder survives, the greatest
+// clock skew that the lock tolerates, and the rate of requests. Clock skew is a difference between
+// the clients' wall clocks.
 //
 // The measurement proceeds in rounds. A round runs several experiments, called trials, at the same
 // time, each on a batch of locks (see batch.go). The outcomes of one round decide which lengths of
@@ -33,9 +34,9 @@ type setting struct {
 	// failover is the failover time that the advice states: the slowest measured failover plus the
 	// safety margin (marginPercent). It is negative if it is unknown.
 	failover time.Duration
-	// survives is the length of outage that the advice says a holder survives. It holds for every
-	// kind of outage that was tried and for every use, and has the safety margin taken off. It is
-	// negative if it is unknown.
+	// survives is the length of outage that the advice says a holder survives. The length is valid
+	// for every kind of outage that was tried, and for every use. The safety margin has been
+	// subtracted. The length is negative if it is unknown.
 	survives time.Duration
 
 	// partial reports that an error or an interruption cut the measurement short.
@@ -56,11 +57,12 @@ type setting struct {
 	skew search
 	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// silent reports that the holder sent at most one request while countRequests watched it.
-	// countRequests watches a lock that renews its leases for twice the ttl.
+	// silent reports that the holder sent at most one request while countRequests watched it. If
+	// the lock seems to renew its leases, countRequests watches for twice the ttl. Silence for that
+	// long suggests that the real lease is much longer than the ttl; see series.checkTTL.
 	silent bool
-	// undisturbed records whether mutual exclusion held in the trials that inject no fault. It also
-	// records for how long the host stalled during all rounds.
+	// The tally undisturbed records whether mutual exclusion held in the trials that inject no
+	// fault. It also records for how long the host stalled during all rounds.
 	undisturbed tally
 }
 
@@ -76,7 +78,8 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses.
+// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses. A reserve is
+// how much sooner a use gives up during an outage than the lock itself does.
 func (s *setting) reserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
@@ -94,8 +97,9 @@ func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	return names
 }
 
-// setFigures computes s.failover and s.survives from the measurements. The kind of outage that the
-// holder survives worst decides s.survives.
+// setFigures computes s.failover and s.survives from the measurements. Each kind of outage has a
+// longest length that the holder survived, and s.survives is based on the shortest of these
+// lengths.
 func (s *setting) setFigures() {
 	s.failover = withMargin(s.slowest())
 	s.survives = -1
@@ -123,9 +127,9 @@ type search struct {
 	tally
 }
 
-// passed returns the greatest size that did no harm. It ignores sizes from s.failed up, because
-// they passed only by luck. It returns 0 if the least size that was tried did harm, and -1 if no
-// size was tried.
+// passed returns the greatest size that did no harm. It ignores sizes of s.failed or more, because
+// such a size can have been harmless only by luck. It returns 0 if the least size that was tried
+// did harm, and -1 if no size was tried.
 func (s *search) passed() time.Duration {
 	greatest := time.Duration(-1)
 	if s.failed > 0 {
@@ -140,10 +144,11 @@ func (s *search) passed() time.Duration {
 }
 
 // next returns n sizes to try next. They evenly divide the range from the greatest harmless size to
-// the least harmful size, or to limit if no size has done harm yet.
+// the least harmful size. If no size has done harm yet, the range ends at the argument limit.
 //
-// need is the size that the user requires the lock to tolerate, or 0. If need lies within the
-// range, it replaces the nearest of the n sizes, so that the requirement is tested directly.
+// The argument need is the size that the user requires the lock to tolerate, or 0. If need lies
+// within the range, it replaces the nearest of the n sizes, so that the requirement is tested
+// directly.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
 	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
 	step := (high - low) / time.Duration(n+1)
@@ -159,17 +164,17 @@ func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) 
 
 // A trial is one experiment in a round; see session.runRound.
 type trial struct {
-	// tally receives the outcome of checking the history of the batch that run returns. It may be
-	// nil if run returns no batch.
+	// tally records whether mutual exclusion held in the batch that the function run returns. It
+	// may be nil if that function returns no batch.
 	tally *tally
 	// run performs the experiment. If it returns a batch, the caller must end the batch, even after
 	// an error.
 	run func() (*batch, error)
 }
 
-// trial returns a trial that calls try, which must inject a fault of the given size, and records in
-// s whether the fault was harmless. If the fault is not supported, the trial sets s.skipped and
-// returns no error.
+// trial returns a trial that tests one size of the fault. The function try must inject a fault of
+// that size. The trial calls try, and records in s whether the fault was harmless. If the fault is
+// not supported, the trial sets s.skipped and returns no error.
 func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, err error)) trial {
 	return trial{&s.tally, func() (*batch, error) {
 		b, harmless, err := try()
@@ -189,8 +194,9 @@ func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, 
 	}}
 }
 
-// The numbers of the clients that measure a setting. Each trial of a round has its own holder,
-// because the trials run at the same time and a fault affects all locks of a client.
+// The numbers of the clients that measure a setting. The comments name the methods of session that
+// use them. Each trial of a round has its own holder, because the trials run at the same time and a
+// fault affects all locks of a client.
 const (
 	// skewHolder and skewWaiter are the clients of skewTrial, which offsets their wall clocks.
 	skewHolder, skewWaiter = 0, 1
@@ -198,13 +204,13 @@ const (
 	requestHolder, requestWaiter = 2, 3
 	// failoverHolder is the holder that fails in powerLoss.
 	failoverHolder = 4
-	// commonWaiter is the waiter in powerLoss, cutOff and survival. They can share it because they
-	// inject no fault into the waiter.
+	// commonWaiter is the waiter in the methods powerLoss, cutOff and survival. These trials can
+	// share a waiter because they inject no fault into it.
 	commonWaiter = 5
 	// cutOffHolder is the holder that cutOff partitions from the server.
 	cutOffHolder = 6
-	// outageHolders is the first of the holders for survival. There are searchWidth of them for
-	// each kind of outage.
+	// outageHolders is the number of the first holder that the method survival uses. There are
+	// searchWidth such holders for each kind of outage.
 	outageHolders = 7
 	// settingClients is the total number of clients.
 	settingClients = outageHolders + len(outages)*searchWidth
@@ -213,29 +219,29 @@ const (
 const (
 	// searchWidth is the number of lengths that one round tries for each kind of outage. It is
 	// small because each length needs a holder process of its own, and a small host cannot start
-	// many JVMs at once.
+	// many heavy processes, such as JVMs, at once.
 	searchWidth = 2
 	// searchRounds is the number of rounds that try outages. Each round narrows the range to a
 	// third, so three rounds find the longest survivable outage to within a 27th of the ttl.
 	searchRounds = 3
-	// survivalLocks is the number of locks that a holder must all keep to survive an outage. The
-	// outage begins just as one lock is renewed, which is normally the worst moment. The other
-	// locks are hit at other points between their renewals, in case the library's retry delays make
-	// one of those points worse.
+	// survivalLocks is the number of locks that a holder has during an outage. To survive, the
+	// holder must keep all of them. The outage begins just before one lock would be renewed, which
+	// is normally the worst moment. The other locks are hit at other points between their renewals,
+	// in case the library's retry delays make one of those points worse.
 	survivalLocks = 4
 	// maxSkewTTLs is the greatest clock skew that is tried, in multiples of the ttl. It is ample,
 	// because a lock that trusts wall clocks breaks at a skew of less than twice the ttl.
 	maxSkewTTLs = 4
 	// skewRounds is the number of rounds if the lock breaks under the greatest skew. Each round
-	// after the first halves the range, which finds the skew that breaks the lock to within an
-	// eighth of the ttl.
+	// after the first halves the range. The least harmful skew is then known to within an eighth of
+	// the ttl.
 	skewRounds = 6
 )
 
-// prepare finds out what the trials of set depend on: how many locks the server can handle, whether
-// clock skew can be injected, and whether the lock renews its leases. known is another setting that
-// has been measured for the same lock, or nil. If there is one, prepare skips the tests whose
-// outcome does not depend on the setting.
+// prepare finds out three things that the trials depend on, and stores them in the setting: how
+// many locks the server can handle, whether clock skew can be injected, and whether the lock renews
+// its leases. The argument known is another setting that has been measured for the same lock, or
+// nil. If known is not nil, prepare skips the tests whose outcome does not depend on the setting.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
@@ -249,8 +255,8 @@ func (s *session) prepare(set, known *setting) error {
 		set.renews = known.renews
 		return nil
 	}
-	// Check that the lock excludes clients that race for it while it is free. None of the trials
-	// would notice if it did not, because their waiters ask only for locks that are held.
+	// Check that only one client wins if several clients race for a free lock. The trials do not
+	// test this, because their waiters ask only for locks that are held.
 	const clients, samples = 4, 200
 	a := &acquirer{session: s, limit: s.callLimit()}
 	a.bursts(clients, s.newWindow(samples, s.TTL, nil), &set.undisturbed)
@@ -258,8 +264,8 @@ func (s *session) prepare(set, known *setting) error {
 	return err
 }
 
-// searchTrials returns the trials of the given round, which counts from 0. need is the length of
-// outage that the user requires a holder to survive, or 0; see search.next.
+// searchTrials returns the trials of the given round, which counts from 0. The argument need is the
+// length of outage that the user requires a holder to survive, or 0; see search.next.
 func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
 		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.next(searchWidth, s.TTL, need) })
@@ -270,7 +276,8 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	}
 	if round == 0 && set.renews && s.canInject(fault.Partition) == nil {
 		// The outages above are all shorter than the ttl. A holder that gives up its lock too late
-		// overlaps with the next holder only in a longer outage, so try one of those too.
+		// overlaps with the next holder only in a longer outage, so also try an outage that
+		// outlasts the lease.
 		trials = append(trials, trial{&set.partition().tally, s.cutOff})
 	}
 	// The first round tries the greatest skew. If the lock breaks, later rounds bisect the range
@@ -285,10 +292,11 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	return trials
 }
 
-// outageTrials returns a trial for each kind of outage and each length that the function lengths
-// returns for that kind's search. lengths must return at most searchWidth values, because there are
-// only that many holders. There are no trials for a lock that is not renewed, or for a kind of
-// outage that cannot be injected.
+// outageTrials returns the trials that inject outages. For each kind of outage, it calls the
+// function lengths with that kind's search, and makes a trial for each length that is returned. The
+// function must return at most searchWidth lengths, because each kind has only that many holders.
+// There are no trials for a lock that is not renewed, or for a kind of outage that cannot be
+// injected.
 func (s *session) outageTrials(set *setting, lengths func(*search) []time.Duration) (trials []trial) {
 	for i, o := range outages {
 		x := &set.outages[i]
@@ -306,8 +314,9 @@ func (s *session) outageTrials(set *setting, lengths func(*search) []time.Durati
 // failoverTrial returns the trial that measures failover times in the given round.
 func (s *session) failoverTrial(set *setting, round int) trial {
 	// The holder should fail just after a renewal, but which request completes a renewal depends on
-	// the lock. It is either the first request, a plain write, or the third, after a write that
-	// conflicts and a read. So the rounds alternate between the two.
+	// the lock. Some locks renew with a single write. Others need three requests: a write that
+	// conflicts, a read, and a write that succeeds. So the rounds alternate between failing the
+	// holder after its next request and after its next three requests.
 	nth := 1 + 2*(round%2)
 	return trial{&set.failovers, func() (*batch, error) {
 		return s.powerLoss(set.renews, set.parallel, nth, &set.failovers)
@@ -315,8 +324,8 @@ func (s *session) failoverTrial(set *setting, round int) trial {
 }
 
 // runRound runs the trials concurrently. It ends their batches only when all trials have finished,
-// because ending a batch may start a new holder process, and the load of that start would disturb
-// the trials that are still running.
+// because ending a batch may start a new holder process, and the CPU time that the start takes
+// would disturb the trials that are still running.
 func (s *session) runRound(set *setting, trials []trial) error {
 	// Wait until the renewal timers of the previous round's locks have run out. A library may leave
 	// a timer running after a release, and the timer would give this round's locks extra renewals.
@@ -337,7 +346,7 @@ func (s *session) runRound(set *setting, trials []trial) error {
 
 // survival reports whether the given client keeps its locks through an outage of kind o and length
 // d. The outage begins just as the client is about to send a renewal. That is the worst moment,
-// because the least time is left of the lease. The caller must end the batch.
+// because the lease is then closest to its expiry. The caller must end the batch.
 func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batch, survived bool, err error) {
 	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
@@ -381,12 +390,14 @@ func (s *session) cutOff() (*batch, error) {
 	return b, heal()
 }
 
-// powerLoss measures n failovers after the holder's machine loses power just after a renewal, and
-// adds their times to t. This is the slowest kind of failover, because nothing closes the holder's
-// connections and the whole lease is still to run.
+// powerLoss imitates a holder whose machine loses power just after a renewal. The holder has n
+// locks, and the failover time of each lock is added to t. This is the slowest kind of failover,
+// because nothing closes the holder's connections and the whole lease is still to run.
 //
-// renews says whether the lock renews its leases. If it does, the holder's nth request from the
-// time that the fault is armed is taken to complete a renewal. The caller must end the batch.
+// The argument renews says whether the lock renews its leases. If so, powerLoss waits until every
+// lock has been renewed, and then counts the holder's requests. It assumes that the nth request
+// completes a renewal, and fails the holder when the server has applied that request. The caller
+// must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
@@ -421,8 +432,8 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 }
 
 // skewTrial reports whether a holder keeps its lock while the waiter's wall clock is ahead of the
-// holder's by d. It ends its own batch and returns a nil one, because its answer depends on the
-// check of the history that ending a batch makes.
+// holder's by d. Ending a batch checks the history for overlaps, and skewTrial needs the outcome of
+// that check. So it ends the batch itself, and always returns a nil batch.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
 	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
 	if err != nil {
@@ -430,23 +441,24 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 	}
 	defer end()
 	b, err := s.newBatch(skewHolder, skewWaiter, 1, s.callLimit())
-	// Watch the holder for longer than a lease or, if the lease is not renewed, until shortly
-	// before it ends.
+	// Watch the holder for longer than a lease. If the lease is not renewed, stop watching shortly
+	// before the lease ends.
 	hold := s.leaseSpan()
 	if !set.renews {
 		hold = s.TTL * 9 / 10
 	}
-	// The skew has also done harm if the waiter takes a lock whose lease is still valid. The
-	// history need not show that as an overlap, because a holder that checks with the server
-	// whenever it is asked never claims a lock that it has lost.
+	// The skew can do harm in two ways: the history shows an overlap, or the waiter takes a lock
+	// whose lease is still valid. The second can happen without the first. Some holders check with
+	// the server whenever they are asked about their lease, and so never claim a lock that they
+	// have lost.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)
 }
 
 // countRequests watches the requests of an undisturbed holder and its waiter, and updates
-// set.requests, set.renewedEvery and set.silent. It is called once in each of the searchRounds, and
-// set.requests ends up as the average over those rounds.
+// set.requests, set.renewedEvery and set.silent. It is called once in each of the first
+// searchRounds rounds, and set.requests ends up as the average over those rounds.
 func (s *session) countRequests(set *setting) error {
 	b, err := s.newBatch(requestHolder, requestWaiter, 1, s.callLimit())
 	if err != nil {
@@ -475,12 +487,13 @@ func (s *session) countRequests(set *setting) error {
 }
 
 // requestRate returns the number of requests per hour of a client that sent the given requests
-// within the time span. It also returns the period with which the requests recur, or 0 if there are
-// too few to tell.
+// within the duration span. It also returns the period with which the requests recur, or 0 if there
+// are too few to tell.
 //
-// A request that is sent within gap of the previous reply belongs to the same burst, as do the read
-// and the write of one renewal. The rate is taken from the start of one burst to the start of
-// another, because that interval is a whole number of periods and span usually is not.
+// Requests come in bursts, such as the read and the write of one renewal. A request begins a new
+// burst if more than the duration gap has passed since the previous reply. The rate is measured
+// from the start of one burst to the start of a later burst. That interval is a whole number of
+// periods, whereas span usually is not.
 func requestRate(requests []wire.Request, span, gap time.Duration) (perHour float64, period time.Duration) {
 	// starts has the index of the first request of each burst.
 	var starts []int

@@ -1,7 +1,8 @@
 package bench
 
-// This file collects the samples of a measurement (tally), decides when there are enough (window),
-// and turns them into a cell of the result and into words for the result's answer.
+// This file collects the samples of a measurement (type tally), and decides when there are enough
+// samples (type window). It also turns the samples into a cell of the result, and into words for
+// the result's answer.
 
 import (
 	"fmt"
@@ -27,22 +28,24 @@ type tally struct {
 	// stuck operation reports no quantiles, because leaving out the slowest operations would make
 	// every quantile too low.
 	stuck int
-	// limit is how long the latest stuck operation was waited for.
+	// limit is how long the benchmark waited for the latest stuck operation.
 	limit time.Duration
 	// overlaps counts the times that two clients held a lock at once.
 	overlaps int
 	// unchecked is the reason why mutual exclusion could not be checked, or "" if it could.
 	unchecked string
-	// piped reports that the samples include the time spent in the pipe to the subject's program,
-	// because the program does not time its own calls.
+	// piped reports that the subject is a program that does not time its own calls. The samples
+	// then include the time that messages spend in the pipe to the program.
 	piped bool
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
-	// remark becomes the cell's Remark, unless addCell has something more important to say.
+	// remark becomes the cell's Remark. addCell replaces it if an operation was stuck, or if mutual
+	// exclusion could not be checked.
 	remark string
 	// timed is how long the measurement took.
 	timed time.Duration
-	// stalled is the part of timed in which the host did not run the benchmark or its clients.
+	// stalled is the part of that time (the field timed) in which the host did not run the
+	// benchmark or its clients.
 	stalled time.Duration
 }
 
@@ -102,9 +105,10 @@ type window struct {
 	most   time.Duration // stop at this time, even with too few samples
 }
 
-// newWindow returns the window for a cell that begins now, needs target samples, and may take the
-// given duration. If f has a recurring partition, the window lasts for at least one period of the
-// partition, so that the samples cannot all miss it.
+// newWindow returns the window for a measurement that begins now. The measurement ends when it has
+// the number of samples given by target, or after the given duration. If f has a recurring
+// partition, the window lasts for at least one period of the partition, so that the samples cannot
+// all miss the partition.
 func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
 	least := s.Now() + PartitionPeriod*size(f, fault.Partition)
 	return window{target, least, max(least, s.Now()+duration)}
@@ -116,12 +120,13 @@ func (s *session) open(w window, t *tally) bool {
 }
 
 // rounds is the number of consecutive parts into which a cell's samples are split. The median of
-// each part is saved for benchstat, the Go tool that compares benchmark results. Its statistical
-// test needs nearly independent values, which consecutive single samples are not.
+// each part is saved for benchstat, the Go tool that compares benchmark results. The statistical
+// test of benchstat needs nearly independent values. Single samples would not do, because a slow
+// moment of the host affects many samples in a row.
 const rounds = 10
 
-// roundMedians splits samples into rounds consecutive parts, and returns the median of each part.
-// It returns nil if there are fewer samples than parts.
+// roundMedians splits samples into consecutive parts, and returns the median of each part. The
+// constant rounds is the number of parts. It returns nil if there are fewer samples than parts.
 func roundMedians(samples []time.Duration) (medians []float64) {
 	for i := range rounds {
 		round := samples[i*len(samples)/rounds : (i+1)*len(samples)/rounds]
@@ -136,9 +141,9 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 // partialRemark is the remark on a cell whose measurement was cut short.
 const partialRemark = "partial"
 
-// addCell adds a cell with the contents of t to the result. name is the name of the distribution of
-// the samples, or "" for a cell that is not meant to have samples. partial says that the
-// measurement was cut short, in which case the cell is left out if it has nothing to show.
+// addCell adds a cell with the contents of t to the result. The argument name says what was timed,
+// such as result.AcquireName, and is "" for a cell that is not meant to have samples. If partial is
+// true, the measurement was cut short, and the cell is left out if it has nothing to show.
 func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...result.Label) {
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
 		return
@@ -203,10 +208,10 @@ func summary(c result.Cell) string {
 	return "too few samples"
 }
 
-// curve describes how the figures change across the cells whose label key has the given value. Such
-// cells differ in another parameter, such as the latency. curve describes the first cell and the
-// worst of the others, as in "p50 1.69s, p99 2.02s. With latency 100ms: p50 2.1s, p99 2.72s". At
-// least one cell must have the label.
+// curve describes how the figures change across the cells that have the label key=value, such as
+// case=burst. These cells differ in another parameter, such as the latency. The text describes the
+// first cell and the worst of the others, as in "p50 1.69s, p99 2.02s. With latency 100ms: p50
+// 2.1s, p99 2.72s". At least one cell must have the label.
 func curve(cells []result.Cell, key, value string) string {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return c.Label(key) != value })
 	first, last := cells[0], cells[len(cells)-1]
@@ -216,8 +221,8 @@ func curve(cells []result.Cell, key, value string) string {
 			last = c
 		}
 	}
-	// differences returns the labels of c in which first and last differ, such as "latency 100ms".
-	// It leaves out faults of size 0.
+	// differences returns c's values for the labels in which the cells first and last differ, as
+	// words such as "latency 100ms". It leaves out faults of size 0.
 	differences := func(c result.Cell) (words []string) {
 		for _, l := range c.Labels {
 			if first.Label(l.Key) != last.Label(l.Key) && l.Value != "0s" && l.Value != "0%" {
@@ -236,9 +241,10 @@ func curve(cells []result.Cell, key, value string) string {
 	return text
 }
 
-// badness returns keys that rank a cell by how bad its result is, for use with slices.Compare.
-// Having had two holders counts most, then the rate of false failovers, then the slowest sample. A
-// cell without a distribution counts as infinitely slow.
+// badness returns keys that rank a cell by how bad its result is, for use with slices.Compare. The
+// first key is whether two clients held a lock at once. The second is the rate at which healthy
+// holders lost their locks (false failovers), and the third is the slowest sample. A cell without a
+// distribution counts as infinitely slow.
 func badness(c result.Cell) []float64 {
 	slowest := math.Inf(1)
 	if len(c.Distributions) > 0 {

@@ -31,33 +31,33 @@ type TuneConfig struct {
 	// TTLs lists the ttls to measure and choose from. If it is empty, Tune starts with a short ttl,
 	// usually DefaultTTL, and goes on to the ttls that it predicts will meet the needs.
 	TTLs []time.Duration
-	// Renewals lists the renewal intervals to combine with each ttl. If it is empty, Tune tries a
-	// third of the ttl. It also tries a tenth of the ttl if that might meet needs that a third does
-	// not.
+	// Renewals lists the renewal intervals to combine with each ttl. If the list is empty, Tune
+	// tries a third of the ttl. If no setting then meets the needs, and more frequent renewals
+	// might help, Tune also tries a tenth of the ttl.
 	Renewals []Renewal
-	// Uses, if not nil, returns the ways in which the lock can be run with a setting. The advice
-	// holds for all of them.
+	// Uses, if not nil, returns the ways in which the lock can be run with a setting. The advice is
+	// valid for all of these ways.
 	Uses func(ttl, renewEvery time.Duration) []Use
 	// Network has the latency, jitter and packet loss that all clients have during the trials.
 	Network fault.Plan
 }
 
-// A Use is a way to run a lock, such as directly, in a leader election, or through lockrun. Tune
-// measures only the lock itself, and derives the figures for a use from Reserve.
+// A Use is a way to run a lock, such as directly, in a leader election, or through the lockrun
+// command. Tune measures only the lock itself, and derives the figures for a use from Reserve.
 type Use struct {
 	// Name is a noun phrase for the advice, such as "an election".
 	Name string
 	// Settings is the configuration for this use, as text that the user can paste.
 	Settings string
-	// Reserve is how much sooner this use gives up during an outage than the lock itself does,
-	// because the use renews less often or stops its work before the lease ends. Tune subtracts
-	// Reserve from the outage that the lock survives.
+	// Reserve is how much sooner this use gives up during an outage than the lock itself does. A
+	// use may give up sooner because it renews less often, or because it stops its work before the
+	// lease ends. Tune subtracts Reserve from the outage that the lock survives.
 	Reserve time.Duration
 }
 
 const (
 	// marginPercent is the safety margin between the measurements and the advice. If the slowest
-	// failover took 10s, the advice says 11s, and if a holder survived an outage of 11s, the advice
+	// failover took 10s, the advice says 11s. If a holder survived an outage of 11s, the advice
 	// says 10s. The margin covers what a few trials can miss, such as a badly timed retry or a
 	// slower takeover.
 	marginPercent = 10
@@ -106,20 +106,22 @@ func ParseRenewal(text string) (r Renewal, err error) {
 }
 
 const (
-	// defaultDivisor gives the default renewal interval, a third of the ttl. No longer interval is
-	// allowed, because a lease must leave time for two more attempts if a renewal fails.
+	// defaultDivisor gives the default renewal interval, a third of the ttl. The interval must not
+	// be longer than that, because a lease must leave time for two more attempts if a renewal
+	// fails.
 	defaultDivisor = 3
 	// frequentDivisor gives the renewal interval that is tried if the default does not meet the
 	// needs. Renewing even more often would gain little, because a holder can at best survive the
 	// ttl minus the interval, which is already 90% of the ttl.
 	frequentDivisor = 10
 	// minRoundTrips is the least number of round trips to the server that must fit into the first
-	// ttl, so that the lock can work on a slow network.
+	// ttl that Tune tries, so that the lock can work on a slow network.
 	minRoundTrips = 20
 )
 
-// firstTTL returns the ttl with which the search begins for the renewal interval r. It is
-// DefaultTTL unless r or a slow network calls for more, and is rounded up to whole seconds.
+// firstTTL returns the ttl with which the search begins for the renewal interval r. The ttl is
+// DefaultTTL, unless a long renewal interval or a slow network needs a longer lease. It is rounded
+// up to whole seconds.
 func (c TuneConfig) firstTTL(r Renewal) time.Duration {
 	least := max(
 		DefaultTTL,
@@ -214,7 +216,8 @@ type tuner struct {
 	c TuneConfig
 	// measured has all settings that have been measured, for all renewal intervals.
 	measured series
-	// marked is the setting that the result points out as advised, nearest or refuted, or nil.
+	// marked is the setting whose cell gets the remark result.Advised, result.Nearest or
+	// result.Refuted. It is nil if there is no such setting.
 	marked *setting
 	// remark is the Remark for the cell of the marked setting, such as result.Advised.
 	remark string
@@ -224,13 +227,15 @@ type tuner struct {
 }
 
 // A series is a list of measured settings. The methods checkTTL, predict and guess require that the
-// settings have the same Renewal and are sorted by ttl, which tuner.measured is not.
+// settings have the same Renewal and are sorted by ttl. They must therefore not be called on
+// tuner.measured, which has all settings in the order of measurement.
 type series []*setting
 
 func byTTL(a, b *setting) int { return cmp.Compare(a.ttl, b.ttl) }
 
-// measureSeries measures the lock with the renewal interval r and several ttls. These are the ttls
-// of the configuration if it has any. Otherwise, each measurement leads to a guess at the next ttl.
+// measureSeries measures the lock with the renewal interval r and several ttls. It uses
+// TuneConfig.TTLs if that list is not empty. Otherwise, each measurement leads to a guess at the
+// next ttl.
 func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	var m series
 	ttls := slices.Clone(t.c.TTLs)
@@ -247,9 +252,10 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 		if err := m.checkTTL(t.c.Target); err != nil {
 			return err
 		}
-		// If Tune itself chose to renew more often, but the holder still renews about as seldom as
-		// by default, the lock has a fixed interval of its own. Further ttls would then only repeat
-		// the previous series.
+		// The interval r may be the more frequent one that Tune tries of its own accord. If the
+		// holder still renews only about every third of the ttl, the lock ignores the interval that
+		// it is given. Further ttls would then only repeat the measurements with the default
+		// interval.
 		repeats := !slices.Contains(t.c.Renewals, r) && s.actualRenew() >= s.ttl/(defaultDivisor+1)
 		next := m.guess(t.c, r, s)
 		if next > 0 && len(t.c.TTLs) == 0 && len(m) <= maxGuesses && !repeats {
@@ -307,11 +313,13 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 }
 
 // confirm runs the final trial of a setting. With new clients, it measures failovers again, and
-// injects outages of the length that the advice says a holder survives. It returns a description of
-// the figure that did not hold, or "" if both held.
+// injects outages of the length that the advice says a holder survives. It returns "" if both the
+// failover time and the length of outage are confirmed, and otherwise describes the figure that was
+// refuted.
 func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, err error) {
 	target := t.c.with(set.ttl, Renewal{Every: set.renew})
-	// The trial runs the lock itself, which must outlast the advised outage by the uses' reserve.
+	// The trial runs the lock itself, and not its uses. A use gives up earlier than the lock does
+	// (see Use.Reserve), so the lock must survive a longer outage than the advice states.
 	length := set.survives + set.reserve()
 	rounds := 1
 	if t.Needs.Survive > 0 {
@@ -345,7 +353,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 }
 
 // refutation describes the figure of s that the final trial has contradicted, or returns "" if
-// there is none. length is the length of the outages in the final trial.
+// there is none. The argument length is the duration of the outages in the final trial.
 func (s *setting) refutation(length time.Duration) string {
 	lost := s.outagesWhere(func(x *search) bool { return s.survives > 0 && x.failed == length })
 	switch {
@@ -378,8 +386,8 @@ func (m series) checkTTL(t Target) error {
 	case m.broken() || short < 0 || long < 0:
 		return nil
 	case first.renews && first.silent && short > 2*first.ttl:
-		// The holder keeps its lock without renewing, and failover is slow. The real lease must
-		// be much longer than the ttl.
+		// The holder kept its lock for twice the ttl with hardly a request, and failover is slow.
+		// So the real lease is much longer than the ttl.
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
 	case long < last.ttl/2 && last.partition().skipped == nil:
 		// Failover is too fast for the ttl. This counts only if the holder could be partitioned,
@@ -398,7 +406,8 @@ func (m series) checkTTL(t Target) error {
 // predict estimates the value that a figure, such as the failover time, would have with the given
 // ttl. It interpolates linearly between the measured settings on either side of the ttl, or
 // extrapolates from the nearest two. If there is only one setting, it takes the figure to be
-// proportional to the ttl. It returns -1 if the figure is unknown for a setting that it needs.
+// proportional to the ttl. It returns -1 if the figure is unknown for one of the settings on which
+// the estimate rests.
 func (m series) predict(ttl time.Duration, figure func(*setting) time.Duration) time.Duration {
 	i, _ := slices.BinarySearchFunc(m, &setting{ttl: ttl}, byTTL)
 	i = min(max(i, 1), len(m)-1)
@@ -409,8 +418,9 @@ func (m series) predict(ttl time.Duration, figure func(*setting) time.Duration) 
 		x0, y0 = float64(m[i-1].ttl), float64(figure(m[i-1]))
 	}
 	if i == len(m)-1 && float64(ttl) > x1 && i > 0 && x1 < 2*x0 {
-		// The ttl is beyond the last two settings, and those are so close that the slope between
-		// them would be mostly noise. Draw the line from the first setting instead.
+		// The ttl is greater than all measured ttls. The last two of those are so close together
+		// that the slope between them would be mostly noise. Draw the line from the first setting
+		// instead.
 		x0, y0 = float64(m[0].ttl), float64(figure(m[0]))
 	}
 	if y0 < 0 || y1 < 0 {
@@ -430,14 +440,16 @@ func (s *setting) meets(n result.Needs) bool {
 	return s.fastEnough(n) && (n.Survive == 0 || s.survives >= n.Survive)
 }
 
-// worthRenewingMore reports whether no setting meets the needs, but one with more frequent renewals might.
+// worthRenewingMore reports whether Tune should try more frequent renewals. They are worth trying
+// if no setting meets the needs and the user has set Needs.Survive, because they let a holder
+// survive a longer outage.
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()
 }
 
-// nextRoundTTL returns the round ttl that follows ttl. Round ttls go up in tenths of a second until
-// one second, and in whole seconds from there.
+// nextRoundTTL returns the next greater ttl that is a round number. Such ttls go up in tenths of a
+// second until one second, and in whole seconds from there.
 func nextRoundTTL(ttl time.Duration) time.Duration {
 	if ttl < time.Second {
 		return ttl + time.Second/10
@@ -446,7 +458,7 @@ func nextRoundTTL(ttl time.Duration) time.Duration {
 }
 
 // guess returns the ttl to measure next with the renewal interval r, or 0 if the search is over.
-// latest is the setting of m that was measured last.
+// The argument latest is the setting of m that was measured last.
 func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Duration) {
 	n := c.Needs
 	first, last := m[0], m[len(m)-1]

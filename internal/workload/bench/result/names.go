@@ -26,27 +26,29 @@ const (
 	// conditional write (compare-and-swap) to the same server.
 	BaselineRatioName = "acquire/CAS"
 	// ReferenceRatioName is, in a Peers result, the median of a lock divided by the median of the
-	// first lock, with which all others are compared.
+	// first lock. All other locks are compared with the first.
 	ReferenceRatioName = "p50/reference"
 	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
 )
 
-// Values of Metric.Name in a Tune result, which has a cell for each lease setting.
+// Values of Metric.Name in a Tune result, which has a cell for each lease setting. A setting is a
+// ttl and a renewal interval, and the advice is the setting that Tune recommends, with its figures.
+// An outage is a limited time in which a holder cannot reach the server.
 const (
 	// FailsOverName is the failover time that the advice states: the slowest measured failover plus
 	// a safety margin.
 	FailsOverName = "fails over within"
-	// SurvivesName is the length of outage through which the advice says that a holder keeps its
-	// lock: the measured length minus a safety margin.
+	// SurvivesName is the length of outage that the advice states: the longest outage through which
+	// a holder kept its lock, minus a safety margin.
 	SurvivesName = "survives"
 	// SlowestName is the time of the slowest measured failover, without a margin.
 	SlowestName = "slowest failover"
-	// SkewBreaksName is the least difference between two clients' wall clocks with which one client
-	// took a lock that the other still held.
+	// SkewBreaksName is the least clock skew that broke the lock, so that one client took the lock
+	// while another still held it. The skew is the difference between the two clients' wall clocks.
 	SkewBreaksName = "skew that breaks"
-	// SkewToleratedName is the greatest difference between wall clocks that was tried. A cell has
-	// it instead of SkewBreaksName if no difference broke the lock.
+	// SkewToleratedName is the greatest difference between wall clocks that was tried. If no
+	// difference broke the lock, a cell has this metric instead of SkewBreaksName.
 	SkewToleratedName = "skew tolerated"
 	// RequestRateName is the number of requests per hour that a holder and one waiter send for one
 	// lock.
@@ -72,8 +74,8 @@ const (
 	Advised = "advised"
 	// Nearest marks the setting that comes nearest to the Needs, if no setting meets them.
 	Nearest = "nearest"
-	// Refuted marks a setting that seemed to meet the Needs, but whose figures did not hold when it
-	// was tested again.
+	// Refuted marks a setting that seemed to meet the Needs, but did worse than its stated figures
+	// when it was tested again.
 	Refuted = "refuted"
 )
 

@@ -23,8 +23,9 @@ const Schema = "lockproof.bench/v1"
 // Kind is the benchmark that produced a result.
 type Kind string
 
-// The kinds of result, each named after its lockbench command. The strings are part of the file
-// format, so those of Tune and Peers cannot be changed to match their commands.
+// The kinds of result. Each constant is named after its lockbench command. The strings for Tune and
+// Peers differ from the names of those commands, but must stay as they are, because they are part
+// of the file format.
 const (
 	Acquire  Kind = "acquire"
 	Failover Kind = "failover"
@@ -32,7 +33,7 @@ const (
 	Peers    Kind = "compare"
 )
 
-// A Result is the outcome of one run of lockbench.
+// A Result is the outcome of one lockbench command.
 type Result struct {
 	// Schema identifies the file format. It must equal the constant Schema.
 	Schema string `json:"schema"`
@@ -40,20 +41,22 @@ type Result struct {
 	Kind Kind `json:"kind"`
 	// Answer states the result in a sentence or two.
 	Answer string `json:"answer,omitempty"`
-	// Settings is set in a Tune result. It has the advised lease setting as configuration that the
-	// user can paste, with one line for each way to run the lock.
+	// Settings is set in a Tune result. It has the advised ttl and renewal interval, as
+	// configuration that the user can paste. There is one line for each way to run the lock, such
+	// as directly or in a leader election.
 	Settings []string `json:"settings,omitempty"`
 	// Subject is the name of the lock that was measured.
 	Subject string `json:"subject,omitempty"`
 	// Server is the name and version of the server.
 	Server string `json:"server,omitempty"`
-	// Needs is set in a Tune result. It has the requirements that the setting was to meet.
+	// Needs is set in a Tune result. It has the user's requirements for the ttl and the renewal
+	// interval.
 	Needs Needs `json:"needs,omitzero"`
-	// Command is the command line that repeats the run.
+	// Command is the command line that repeats the benchmark.
 	Command string `json:"command"`
-	// Commit is the git commit of Lockproof that made the measurement, or "" if it is unknown.
+	// Commit is the git commit from which lockbench was built, or "" if it is unknown.
 	Commit string `json:"commit,omitempty"`
-	// Date is when the run began, in UTC.
+	// Date is when the benchmark began, in UTC.
 	Date time.Time `json:"date"`
 	// Machine is the host on which the benchmark ran.
 	Machine Machine `json:"machine"`
@@ -62,16 +65,17 @@ type Result struct {
 	// Notes are sentences that qualify the figures, for example that the simulator predicted them
 	// or that the host was overloaded.
 	Notes []string `json:"notes,omitempty"`
-	// Incomplete reports that the run did not establish all that it was asked to. For example, the
-	// run was interrupted, a cell has too few samples for a median, or mutual exclusion could not
-	// be checked.
+	// Incomplete reports that some of the requested results are missing. For example, the benchmark
+	// was interrupted, a cell has too few samples for a median, or mutual exclusion could not be
+	// checked.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Failed reports that two clients held a lock at once or, in a Tune result, that no setting can
 	// be advised.
 	Failed bool `json:"failed,omitempty"`
 }
 
-// Needs are what a user requires of a lease setting. A zero field requires nothing.
+// Needs are what a user requires of a lease setting, which is a ttl and a renewal interval. A zero
+// field requires nothing.
 type Needs struct {
 	// MaxFailover is the longest acceptable time from a holder's failure until another client has
 	// the lock.
@@ -81,7 +85,7 @@ type Needs struct {
 	Survive time.Duration `json:"survive_ns,omitempty"`
 }
 
-// Machine describes the host of a run.
+// Machine describes the host on which a benchmark ran.
 type Machine struct {
 	OS    string `json:"os"`            // as in runtime.GOOS
 	Arch  string `json:"arch"`          // as in runtime.GOARCH
@@ -140,8 +144,9 @@ type Metric struct {
 	High float64 `json:"high,omitempty"`
 	// Better says whether a lower or a higher Value is better. It is empty if neither is.
 	Better Direction `json:"better,omitempty"`
-	// Samples, if not empty, has the figure separately for each consecutive part of the
-	// measurement. The benchstat tool needs these values to test whether two results differ.
+	// Samples, if not empty, has several values of the metric: the measurement is split into
+	// consecutive parts, and each part gives one value. The Go tool benchstat needs these values to
+	// test whether two results differ.
 	Samples []float64 `json:"samples,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once in the experiments that
 	// measured this metric. Only a Tune result sets it, because there each metric has its own

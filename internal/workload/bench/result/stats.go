@@ -1,8 +1,8 @@
 package result
 
 // This file computes medians, quantiles and their 95% confidence intervals. The intervals of
-// quantiles assume that the samples are independent, but nothing about the shape of their
-// distribution, because latencies are far from normally distributed.
+// quantiles assume only that the samples are independent. They do not assume a normal distribution,
+// because latencies are far from normally distributed.
 
 import (
 	"math"
@@ -17,7 +17,7 @@ import (
 // the probability that it lies above.
 const tail = 0.025
 
-// reportedQuantiles returns the quantiles that a Distribution has, given enough samples.
+// reportedQuantiles returns the quantiles that a Distribution has if there are enough samples.
 func reportedQuantiles() []float64 { return []float64{0.5, 0.75, 0.9, 0.95, 0.99, 0.999} }
 
 // Median returns the median of xs, or NaN if xs is empty.
@@ -46,12 +46,13 @@ func medianInterval(xs []float64) (low, high float64) {
 }
 
 // rankInterval says which two of n independent samples bound a quantile with at least 95%
-// confidence. fraction selects the quantile, such as 0.5 for the median. low and high are ranks,
-// which are positions among the sorted samples, counted from 1. ok is false if n is so small that
-// even the least and the greatest sample do not bound the quantile.
+// confidence. The argument fraction selects the quantile, such as 0.5 for the median. The results
+// low and high are ranks, which are positions among the sorted samples, counted from 1. ok is false
+// if n is so small that even the least and the greatest sample do not bound the quantile.
 //
-// Each sample falls below the true quantile with the probability fraction, so the number of samples
-// that do has a binomial distribution. The ranks cut off both tails of that distribution.
+// Each sample falls below the true quantile with a probability that equals the argument fraction.
+// The number of samples below the quantile therefore has a binomial distribution. The ranks are
+// chosen so that each tail of that distribution has a probability of at most 2.5%.
 func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	if n < 1 {
 		return 0, 0, false
