@@ -43,16 +43,18 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 			property.Detail = "malformed history: " + err.Error()
 		case ctx.Err() != nil:
 		case def.Name == verdict.MutualExclusion, def.Name == verdict.Progress && t.IsProbe():
-			// The default invariants decide this property, in conclude.
+			// The default invariants decide this property. The function conclude applies them
+			// below.
 			property = verdict.Property{Verdict: verdict.NotApplicable}
 		default:
 			property = checkPromise(ctx, t, def.Name)
 		}
 		property.Name = def.Name
 		property.Class = def.Class
-		// Two results do not affect the overall verdict. No lease can keep a paused holder away
-		// from a resource that ignores tokens, and a lock that promises FencedOnly admits that its
-		// holders may overlap.
+		// Two properties do not affect the overall verdict. One is ProtectedEffectUnfenced, because
+		// no lease can keep a paused holder away from a resource that ignores fencing tokens. The
+		// other is mutual exclusion if the lock promises FencedOnly, because that promise admits
+		// that holders may overlap.
 		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
 			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
 		v.Properties = append(v.Properties, property)
@@ -84,19 +86,22 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 // mistake in the recording would look like a bug in the lock. In a valid history:
 //
 //   - Times never decrease, and each phase is allowed for its operation.
-//   - Each ok, fail and info follows its invoke. A process has at most one open acquire per lock,
-//     and one open renew and release per grant. It does not release a lock while it has an open
-//     acquire of that lock.
+//   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
+//     call is open between the two events.
+//   - A process has at most one open acquire per lock. It has at most one open renew and one open
+//     release per grant. It does not release a lock while it has an open acquire of that lock.
 //   - Grant numbers are unique. An event that refers to a grant comes after that grant, and has the
 //     same client and lock.
-//   - A process belongs to one client. It invokes no acquire after an acquire or release that ended
-//     with info. After a crash it has no events, except for resource accesses that were in flight.
+//   - A process belongs to one client. Once an acquire or a release has ended with info, the
+//     process invokes no further acquire. After a crash the process has no events, except for
+//     accesses to the protected resource that were in flight.
 func Validate(h history.Events) error {
 	_, err := index.New(&history.Params{}, h)
 	return err
 }
 
-// load validates p and h, and returns the timeline that the rules read.
+// load validates p and h, and returns the timeline that the rules read. A timeline is the history,
+// arranged as calls, grants and holds, together with its faults and stalls.
 func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	p.InferKind()
 	if err := p.Validate(); err != nil {
@@ -105,8 +110,9 @@ func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if len(h) > math.MaxInt32 {
 		return nil, errors.New("too many events")
 	}
-	// Build the index without the stalls, so that they extend no deadline in the first check. The
-	// timeline keeps them for a second check, which is made only if the first does not pass.
+	// A history is first checked strictly, as if the host had never stalled. So build the index
+	// without the stalls, which would extend its deadlines. The timeline keeps the stalls for a
+	// second check, which is made only if the strict check does not pass.
 	strict := p
 	strict.Stalls = nil
 	x, err := index.New(&strict, h)

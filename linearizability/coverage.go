@@ -19,8 +19,8 @@ type Coverage struct {
 	Grants int `json:"grants"`
 	// Failed counts the acquires that definitely failed.
 	Failed int `json:"failed"`
-	// Contended counts the acquires that were invoked while the lock was held. For a semaphore, it
-	// must have had at least as many holders as permits.
+	// Contended counts the acquires that were invoked while the lock was held. A semaphore counts
+	// as held if it has at least as many holders as it allows.
 	Contended int `json:"contended"`
 	// Renews counts the renewal calls.
 	Renews int `json:"renews"`
@@ -30,10 +30,11 @@ type Coverage struct {
 	Expired int `json:"expired"`
 	// Lost counts the leases that the lock reported as lost.
 	Lost int `json:"lost"`
-	// Takeovers counts the grants whose previous grant was not definitely released.
+	// Takeovers counts the grants that were made although the previous grant of the lock had not
+	// definitely been released.
 	Takeovers int `json:"takeovers"`
-	// Handoffs counts the grants whose previous grant was released while the new holder was
-	// waiting. It is not counted for a semaphore.
+	// Handoffs counts the grants to a client that was already waiting when the previous holder
+	// released the lock. It is 0 for a semaphore.
 	Handoffs int `json:"handoffs"`
 	// Indefinite counts acquires, renewals and releases with an unknown outcome.
 	Indefinite int `json:"indefinite"`
@@ -50,8 +51,8 @@ type Coverage struct {
 	// acquire in progress. Such an acquire may still have been delayed by a fault, or by the record
 	// of a holder that had crashed.
 	Uncontended []time.Duration `json:"-"`
-	// Calm has the latencies in Uncontended of the acquires that were invoked after all faults had
-	// healed.
+	// Calm is a subset of Uncontended. It covers only the acquires that were invoked after all
+	// faults had healed.
 	Calm []time.Duration `json:"-"`
 	// ContendedWait has the latencies of the successful acquires that found a holder or another
 	// acquire in progress.
@@ -125,8 +126,8 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	contended := map[*index.Call]bool{}
 	// Visit the acquires in the order of their invokes, and track the holds and the other acquires
-	// that are in progress at each invoke. Each is represented by the position of the event that
-	// ends it, or by -1 if it never ends.
+	// that are in progress at each invoke. The two slices represent a hold or an acquire by the
+	// index of the event that ends it, or by -1 if it never ends.
 	var holds, acquires []int
 	later := l.Holds // the holds that have not begun yet
 	for _, k := range l.Acquires {
@@ -155,8 +156,8 @@ func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	}
 }
 
-// addTransitions records how a lock with one permit passed from each grant to the next. Two shared
-// grants in a row are no transition, because the second does not have to wait for the first.
+// addTransitions records how a lock that is not a semaphore passed from each grant to the next. Two
+// shared grants in a row are no transition, because the second does not have to wait for the first.
 func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 	for i, g := range l.Grants {
 		if i > 0 && l.Grants[i-1].Mode.Excludes(g.Mode) {
@@ -165,9 +166,10 @@ func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 	}
 }
 
-// permitTakeovers counts the takeovers of a semaphore: the exclusive grants that were made while
-// every permit belonged to a grant that had not been released. The history does not say whose
-// permit was taken over, so the grant whose hold ended first is assumed to be the one replaced.
+// permitTakeovers counts the takeovers of a semaphore, which has one permit for each holder that it
+// allows. An exclusive grant is a takeover if, at its time, every permit belongs to an unreleased
+// grant. The history does not say whose permit was taken over, so permitTakeovers picks the grant
+// whose hold ended first.
 func permitTakeovers(l *index.Lock, permits int) int {
 	var held []*index.Grant // the grants that have a permit
 	n := 0
@@ -201,8 +203,9 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 		return
 	}
 	v.Takeovers++
-	// served is the last sign of life of the previous holder. For the grant itself that is the
-	// return of the acquire, because the invoke may be much earlier.
+	// served is the time of the previous holder's last sign of life: its crash, or else its last
+	// renewal, or else its grant. The time of the grant is when the acquire returned, because a
+	// waiting acquire may have been invoked much earlier.
 	served := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
 		served = k.From

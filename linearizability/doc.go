@@ -8,15 +8,16 @@
 // calls with up to two faults, or that of a longer random run. The verdict of a probe also lists
 // symptoms, each of which is one way in which the history broke a rule.
 //
-// An ok applies to this history only, and requires that the property could have failed: see
-// [verdict.Evidence]. Unknown never counts as ok. It means that the history cannot decide the
-// property, or that the search for a linearization gave up. That search is done by porcupine
-// (github.com/anishathalye/porcupine). It is limited by a number of steps instead of a time, so the
-// verdict is the same on every machine.
+// The result OK applies to this history only, and is given only if the property could have failed:
+// see [verdict.Evidence]. The result Unknown never counts as OK. It means that the history cannot
+// decide the property, or that the search for a linearization gave up. A linearization is an order
+// of the operations that a correct lock could have produced. The search is done by porcupine
+// (github.com/anishathalye/porcupine), and is limited by an amount of work instead of a time, so
+// the verdict is the same on every machine.
 //
-// To read the code, begin with [Check]. This package only runs the rules, and allows for stalls,
-// which are times in which the host or the server did not run. The other parts can each be read on
-// their own:
+// To read the code, begin with [Check]. This package only runs the rules, and takes stalls into
+// account. Stalls are times in which the host or the server did not run. The other parts can each
+// be read on their own:
 //
 //	internal/index     validates a history, and arranges it as calls, grants and holds
 //	internal/timeline  adds the faults and stalls, and what they excuse

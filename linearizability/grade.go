@@ -2,8 +2,8 @@ package linearizability
 
 // This file applies the rules and turns their symptoms into a verdict. A rule is first applied
 // strictly, as if the host had never stalled. For each symptom that it reports, the rule may then
-// be applied again under other assumptions: with the stalls (see tolerate), and with a declaration
-// that the lock has not made (see missingDeclaration).
+// be applied again under other assumptions. The function tolerate takes the stalls into account.
+// The function missingDeclaration assumes that the lock has declared a different contract.
 
 import (
 	"cmp"
@@ -53,8 +53,8 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		v.Symptoms = nil
 		return
 	}
-	// Conclude returns Unknown if no safety property had a chance to fail. That is acceptable for a
-	// probe, because each probe is only one of many.
+	// verdictops.Conclude returns Unknown if no safety property had a chance to fail. A probe
+	// passes anyway, because it is one of many, and other probes test the safety properties.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
@@ -71,9 +71,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 const unexercised = "nothing happened that could have violated it"
 
 // adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
-// a symptom, and so does each promise that was broken unless a stall explains it. If a safety
-// property is undecided for another reason, adoptPromises returns its name and that reason.
-// Otherwise it returns "".
+// a symptom. If a stall may explain why the promise was broken, the symptom is marked Undecided. If
+// a safety property is Unknown for a reason other than a stall, adoptPromises returns the
+// property's name and that reason. Otherwise it returns "".
 func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
@@ -81,12 +81,12 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 		case p.Verdict == verdict.Violation, p.Verdict == verdict.Unknown && strings.HasSuffix(p.Detail, butStalled):
 			v.Symptoms = append(v.Symptoms, asSymptom(p, t))
 		case p.Verdict == verdict.Unknown && p.Class != verdict.Safety:
-			// A probe is often too short to decide such a property, which is no reason to doubt the
-			// probe.
+			// A probe is often too short to decide a property of the classes Notice and Liveness.
+			// Such a property must not make the probe's verdict Unknown.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			// The caller makes the verdict Unknown because of doubt, so the property itself need
-			// not count.
+			// The returned reason is enough for the caller to make the verdict Unknown. So the
+			// property is marked as informational, which leaves it out of the overall verdict.
 			doubt = p.Name + ": " + p.Detail
 			p.Informational = true
 		}
@@ -133,8 +133,9 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
-		// Record the cases that the rule has checked, and mark its property OK where the rule
-		// decides that. If the rule reported a symptom, show overrides this result below.
+		// Add the cases that the rule has checked to the property's evidence. Then mark the
+		// property OK, if this rule is what decides it. If the rule reported a symptom, the
+		// function show overrides that result below.
 		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
@@ -146,7 +147,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 	}
 
-	// Sort the symptoms, the gravest first, and drop those that several rules have reported.
+	// Sort the symptoms, the gravest first, and keep only one of each kind and gravity, because
+	// several rules may report the same kind.
 	slices.SortStableFunc(v.Symptoms, func(a, b verdict.Symptom) int {
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
@@ -161,8 +163,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 	}
 }
 
-// withinPermits returns the words which say that a lock with this many permits kept mutual
-// exclusion.
+// withinPermits returns a phrase which says that mutual exclusion held. The argument permits is the
+// number of holders that the lock allows at once.
 func withinPermits(permits int) string {
 	if permits == 1 {
 		return "no overlap"
@@ -170,7 +172,8 @@ func withinPermits(permits int) string {
 	return fmt.Sprintf("never more than %d holders", permits)
 }
 
-// apply applies a rule in the pass p, and returns the symptoms that it reports, the earliest first.
+// apply applies a rule, and returns the symptoms that the rule reports, the earliest first. The
+// Pass p has the assumptions under which the rule is applied, such as which stalls count.
 func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 	rule.Check(p)
 	for i := range p.Symptoms {
@@ -199,9 +202,10 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 const butStalled = ", but the host or the server stalled"
 
 // checkPromise returns the result for the property with the given name, according to the lock's
-// promises. If the property does not pass and the host stalled, it is checked again with the stalls
-// counted as time in which nobody ran. A violation that then disappears is Unknown instead of OK,
-// because the history cannot show whether the lock would have kept its promise without the stall.
+// promises. If the result is Violation or Unknown and the host stalled, the property is checked
+// again, with the stalls counted as time in which nobody ran. If a violation then disappears, the
+// result is Unknown. It is not OK, because the history cannot show whether the lock would have kept
+// its promise without the stall.
 func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdict.Property {
 	strict := promises.Check(t.Strictly(ctx), name)
 	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
@@ -222,8 +226,8 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 // symptom then disappears, tolerate marks it Undecided. If a stall that was not recorded could
 // explain the symptom, tolerate sets Timing, so that the symptom must recur before it is believed.
 //
-// Limitations, symptoms that are already undecided, and the symptoms of other runs are returned
-// unchanged.
+// The symptom is returned unchanged if it is a limitation, if it is already undecided, or if the
+// run is not a probe.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
@@ -244,14 +248,14 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	return s
 }
 
-// missingDeclaration looks for a declaration that the lock has not made, and under which the rule
-// would not report the violation s. Reports offer it as a hint, because the lock may be working as
-// designed. missingDeclaration returns the zero Contract if there is no such declaration, and
-// always for an application.
+// missingDeclaration looks for an addition to the lock's declared contract under which the rule
+// would not report the violation s. Reports suggest this declaration to the user, because the lock
+// may be working as designed. The result is the zero Contract if there is no such declaration, or
+// if the subject is an application.
 //
-// It tries two declarations: that the threads of a client share the lock, and the kind of lease
-// that the measurements suggest. The first is not tried for a lock that promises NoRetake, because
-// that promise contradicts it.
+// Two declarations are tried. One says that the threads of a client share the lock. It is skipped
+// if the lock promises NoRetake, which means that a client is never granted a lock that it already
+// holds. The other declares the kind of lease that the lock's profile suggests.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
@@ -274,9 +278,9 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	return history.Contract{}
 }
 
-// show makes the symptom s the result of its property p. In a probe it always does so. The verdicts
-// of other runs list no symptoms, so there the property must also carry what only the symptom would
-// say: the reason for a limitation, or the hint at a missing declaration.
+// show updates the property p to reflect its symptom s. In a probe, the symptom always replaces the
+// property's result. The verdict of any other run lists no symptoms. There, the property's Detail
+// must also give the reason for a limitation, or the hint at a missing declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := verdictops.PropertyOf(s)
 	shown.Name = p.Name
@@ -285,8 +289,9 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
-		// Show the symptom as it is. A lock that promises FencedOnly has its overlaps reported,
-		// although they do not affect the verdict.
+		// Let the symptom replace the result. The promise FencedOnly admits that holders may
+		// overlap. Such overlaps are still reported, although they do not affect the overall
+		// verdict.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
@@ -306,8 +311,8 @@ func find(v *verdict.Verdict, name string) *verdict.Property {
 }
 
 // skipped returns the reason why the script of a probe skipped a step, or "" if it skipped none. A
-// skip is ignored if the lock was then found to be stuck, or a replica to take no tasks, because
-// that symptom is why the script could not continue.
+// skip is ignored if a symptom of the kind Stuck or TakesNoTasks follows it, because that symptom
+// explains why the script could not continue.
 func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	for _, e := range t.Index.Events {
 		explains := func(s verdict.Symptom) bool {
@@ -323,13 +328,13 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 // rank returns a number by which symptoms are sorted, the gravest first. Violations come first,
 // then undecided symptoms, then warnings, and then limitations.
 func rank(s verdict.Symptom) int {
-	// Within each of those groups, the kind shifts the rank by at most 1, so the steps of 3 and 6
+	// Within each of those groups, the kind shifts the rank by at most 1, so the offsets of 3 and 6
 	// below keep the groups apart.
 	rank := map[verdict.SymptomKind]int{
 		// A breach of mutual exclusion is the gravest symptom.
 		verdict.TwoHolders: -1,
 		verdict.LateWork:   -1,
-		// These tend to accompany another symptom that says more about the cause.
+		// The next three kinds tend to accompany another symptom that says more about the cause.
 		verdict.RequestsContinue: 1,
 		verdict.ToldLate:         1,
 		verdict.TaskLost:         1,

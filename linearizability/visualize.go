@@ -15,15 +15,17 @@ import (
 )
 
 // Visualize writes porcupine's visualization of the named lock to w, as a self-contained HTML page.
-// The page shows the holds around the gravest conflict in the history. In order of gravity, a
-// conflict is:
+// The page shows the holds around the gravest conflict in the history. A conflict is one of the
+// following, the gravest first:
 //
 //   - a violation of mutual exclusion;
 //   - an overlap that has an excuse, such as a lease that expired during a pause;
-//   - a set of responses that no sequential lock could have given.
+//   - a set of responses that no correct lock could have given, in whatever order it handled the
+//     calls.
 //
 // If there is no conflict, the page shows the first holds. If the clients are replicas of an
-// application, lock is ignored, because an application is treated as having a single lock.
+// application, the argument lock is ignored, because an application is treated as having a single
+// lock.
 //
 // Visualize returns an error if h is malformed, if h has no hold of that lock, or if writing fails.
 func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
@@ -43,8 +45,9 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	// A question asks whether some holds are linearizable for a model. The questions are listed in
-	// the order of gravity, and the first that finds a conflict is shown.
+	// A question asks whether some holds are linearizable for a model, which is a definition of a
+	// correct lock. There is a question for each kind of conflict, the gravest first. The page
+	// shows the first conflict that is found.
 	type question struct {
 		model model.Model
 		holds []*model.Hold
