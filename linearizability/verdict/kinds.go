@@ -1,8 +1,8 @@
 package verdict
 
-// A SymptomKind says what went wrong in a [Symptom]. The constants below are the kinds that the
-// default invariants report. If a lock breaks one of its further promises, the kind is the name of
-// that property, such as "fairness".
+// A SymptomKind says what went wrong in a [Symptom]. The constants below are the kinds for the
+// default invariants, which are the rules that every lock must obey. If a lock breaks a promise
+// that it has declared, the kind is the name of that property, such as "fairness".
 type SymptomKind string
 
 // The kinds of symptoms that every lock is checked for. A loss signal is the notification by which
@@ -17,14 +17,15 @@ const (
 	// NeverTold means that a holder got no loss signal after another client had taken over and the
 	// faults had healed, although the lock offers such a signal.
 	NeverTold SymptomKind = "never-told"
-	// ToldLate means that a holder still considered itself the holder, and had no loss signal,
-	// after running for more than a lease since another client took over.
+	// ToldLate means that another client took over, and more than a lease later the former holder
+	// still believed that it had the lock and had no loss signal. Time in which the former holder
+	// was paused does not count.
 	ToldLate SymptomKind = "told-late"
-	// StaleToken means that a holder whose lease has ended has a fencing token that is not lower
-	// than the token of the valid holder, so a resource cannot reject the former holder.
+	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
+	// great as the current holder's. A resource then cannot reject the former holder.
 	StaleToken SymptomKind = "stale-token"
-	// Unreplicated means that a lock which promises to wait for a replica of the server was granted
-	// while that replica received no writes.
+	// Unreplicated means that the lock was granted while the server's backup copy received no
+	// writes, although the lock promises to wait until the backup has each grant.
 	Unreplicated SymptomKind = "unreplicated"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
@@ -76,7 +77,7 @@ const (
 	RanTwice SymptomKind = "ran-twice"
 	// TaskLost means that a task was submitted or begun, and did not finish.
 	TaskLost SymptomKind = "task-lost"
-	// TakesNoTasks means that a replica began no task, although no other replica was taking the
-	// tasks before it could.
+	// TakesNoTasks means that a replica began no task for a long time, although no other replica
+	// was competing for the tasks.
 	TakesNoTasks SymptomKind = "takes-no-tasks"
 )

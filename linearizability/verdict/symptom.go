@@ -25,9 +25,9 @@ type Symptom struct {
 	Detail string `json:"detail"`
 	// Note describes the symptom in a few words, such as "two holders".
 	Note string `json:"note"`
-	// Declare, if it is not zero, is a declaration that the lock has not made, and under which the
-	// symptom would not be a violation. For example, two threads of a client may both hold a lock
-	// that declares SharedByThreads.
+	// Declare, if it is not zero, is something that the lock could add to its declared contract.
+	// The symptom would then not be a violation. For example, if a lock declares SharedByThreads,
+	// two threads of a client may hold it at once.
 	Declare history.Contract `json:"declare,omitzero"`
 	// Lacks is set for a limitation. It names what the lock would need in order to avoid the
 	// symptom, such as "a deadline".
@@ -38,8 +38,8 @@ type Symptom struct {
 	Task string `json:"task,omitempty"`
 	// Client is the index of the client at which the symptom showed.
 	Client int `json:"client"`
-	// At is when the symptom showed, since the start of the run. It is often, but not always, the
-	// time of an event of Client.
+	// At is the time at which the symptom showed, counted from the start of the run. It is often,
+	// but not always, the time of an event of Client.
 	At time.Duration `json:"at_ns"`
 	// Size is for how long the holds overlapped, or 0 if the symptom is not an overlap.
 	Size time.Duration `json:"size_ns,omitempty"`

@@ -55,7 +55,8 @@ func (s Status) MarshalText() ([]byte, error) {
 func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
 
 // parseName sets *into to the position of name among names. If name is not among them, it returns
-// an error that calls the value what, as in `unknown status "x"`.
+// an error such as `unknown status "x"`. The argument what is the noun in that error, here
+// "status".
 func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
 	i := slices.Index(names, string(name))
 	if i < 0 {
@@ -125,10 +126,10 @@ type Property struct {
 	Informational bool `json:"informational,omitempty"`
 	// Detail explains the verdict in one sentence.
 	Detail string `json:"detail"`
-	// Evidence counts the cases that the result is based on.
+	// Evidence counts the chances that the property had to fail.
 	Evidence
-	// Lock is the name of the lock in the counterexample. It and the following fields are zero if
-	// there is no counterexample.
+	// Lock is the name of the lock in the counterexample, which is the part of the history that
+	// shows a violation. Lock and the following fields are zero if there is no counterexample.
 	Lock string `json:"lock,omitempty"`
 	// At is the time of the counterexample, in nanoseconds since the start of the run.
 	At int64 `json:"at,omitempty"`
@@ -153,11 +154,12 @@ type Verdict struct {
 	// The verdict is then Unknown.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
-	// violation need not be a bug in the lock. A violation of Recovery still is, because that
+	// violation need not be a bug in the lock. A violation of Recovery is still a bug, because that
 	// property is about recovering from such faults.
 	StoreContractBroken bool `json:"store_contract_broken,omitempty"`
-	// Properties has a result for every property, even if it does not apply, in the order of the
-	// constants that name them. A history of tasks has other properties: see [RunsOnce].
+	// Properties has a result for every property, including those that do not apply. The results
+	// are in the order of the constants that name the properties. A history of tasks has other
+	// properties: see [RunsOnce].
 	Properties []Property `json:"properties"`
 	// Symptoms lists what went wrong in a probe, the gravest symptom first. It is nil for other
 	// runs.
@@ -175,7 +177,8 @@ func (v *Verdict) Property(name string) (Property, bool) {
 }
 
 // Promised reports whether the lock promises the property. It tells the two meanings of
-// NotApplicable apart: if such a property is promised, the history gave no chance to check it.
+// NotApplicable apart. If a property is NotApplicable although it is promised, the history gave no
+// chance to check it.
 func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
@@ -184,8 +187,8 @@ func (p Property) Promised() bool {
 // that status and is not informational. It returns false if there is no such property.
 //
 // A violation of Recovery is preferred to all other violations. Recovery is checked only after the
-// store has lost a write or the record was changed from outside, and that fault may have caused the
-// other violations without a bug in the lock.
+// store has lost a write, or after the lock's record was changed from outside. Such a fault may
+// cause the other violations even in a correct lock, whereas a failure to recover is a bug.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
