@@ -1,7 +1,8 @@
 package model
 
 // This file runs porcupine. It divides a long run into windows of consecutive holds, limits the
-// work spent on each window, and shrinks a window that is not linearizable to a few holds.
+// work spent on each window, and reports a conflict if a window is not linearizable. To find the
+// conflict, it shrinks the window to a few holds.
 
 import (
 	"cmp"
@@ -20,8 +21,9 @@ import (
 var ErrTooHard = errors.New("the search took too many steps")
 
 const (
-	// windowSize is how many new holds each window has. Porcupine gets one window at a time,
-	// because its time and memory grow with the square of the number of holds.
+	// windowSize is how many holds each window has, not counting those that it carries over from
+	// the previous window. Porcupine gets one window at a time, because its time and memory grow
+	// with the square of the number of holds.
 	windowSize = 512
 	// callSteps is how many steps of the model one call of porcupine may take.
 	callSteps = 200_000
@@ -35,9 +37,10 @@ const (
 // Conflict checks whether the holds of one lock are linearizable for m. The holds must have
 // distinct IDs. It returns nil if they are linearizable.
 //
-// Otherwise it returns a conflict: a subset of the holds from which no hold can be left out. The
-// first element is the latest hold, whose acquire or report completed the conflict. If only reports
-// are at fault, the conflict lists those reports without the holds that they contradict.
+// Otherwise it returns a conflict: a subset of the holds that shows the failure, and would no
+// longer show it if any hold were left out. The first element is the latest hold, whose acquire or
+// report completed the conflict. If the grants alone are linearizable, the conflict lists only the
+// offending reports, and not the holds that they contradict.
 //
 // If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
@@ -75,7 +78,8 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 }
 
 // windows divides the holds into groups that porcupine can check separately. Each window has up to
-// windowSize consecutive holds, and also the earlier holds on which those depend (see lasting).
+// windowSize consecutive holds, and also the earlier holds that may still affect them (see the
+// function lasting).
 //
 // A conflict in a window is also a conflict among all holds, because leaving out a hold only leaves
 // the lock free for longer.
@@ -122,9 +126,9 @@ func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// lasting returns the holds that still matter at the time until. These are the holds that may last
-// until then, and the last writer that was granted before then, because later tokens must exceed
-// that writer's token. The given holds must be sorted by position.
+// lasting returns the holds that still matter at the given time. A hold matters if it may last
+// until that time. The last writer that was granted before that time matters too, because later
+// tokens must exceed that writer's token. The given holds must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	var writer *Hold
 	for _, h := range holds {
@@ -133,8 +137,8 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 		}
 	}
 	for _, h := range holds {
-		// A hold that was acquired before the writer, and that may have ended, has lost the lock to
-		// the writer, however far its End reaches.
+		// Suppose that h was acquired before the last writer, and may have ended. Then h has lost
+		// the lock to that writer, however late h.End.To is.
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {
@@ -187,13 +191,15 @@ func partition(holds []*Hold, kind HoldKind) (in, out []*Hold) {
 	return in, out
 }
 
-// shrink returns a minimal subset of the suspects that is not linearizable together with rest,
-// latest hold first. The suspects must be sorted by position.
+// shrink returns a minimal subset of the suspects that is not linearizable when it is combined with
+// the holds in rest. The latest hold of the subset comes first. The suspects must be sorted by
+// position.
 //
-// Each round searches for the shortest prefix of the suspects that fails the check, together with
-// rest and the holds found so far. The last hold of that prefix is needed for the conflict, and the
-// suspects after it are dropped. A check that porcupine cannot decide counts as failed, because
-// porcupine can often decide about the few holds that remain in the end.
+// Each round searches for the shortest prefix of the suspects that fails the check. Every check
+// also includes the holds in rest, and the needed holds that earlier rounds have found. The last
+// hold of that prefix is needed for the conflict, and the suspects after it are dropped. A check
+// that porcupine cannot decide counts as failed. Shrinking then goes on, and porcupine can often
+// decide the small set that remains in the end.
 func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 	for {
 		n := sort.Search(len(suspects), func(n int) bool {
@@ -221,9 +227,10 @@ func (s *search) check(holds []*Hold) porcupine.CheckResult {
 	return porcupine.Illegal
 }
 
-// withoutTies replaces the times of the operations by their ranks, so that steps at the same
-// instant are ordered by their turns. Porcupine would otherwise try those steps in every order.
-// Steps with anyTurn remain concurrent with each other. withoutTies modifies ops and returns it.
+// withoutTies replaces the times of the operations by their positions in sorted order, so that no
+// two times are equal. Steps at the same instant are sorted by their turn, which is first, anyTurn
+// or last. Porcupine would otherwise try those steps in every order. Steps with anyTurn remain
+// concurrent with each other. withoutTies modifies ops and returns it.
 func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	// An endpoint is the call or the return of an operation.
 	type endpoint struct {
@@ -234,7 +241,8 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	var all []endpoint
 	for i := range ops {
 		turn := ops[i].Input.(step).turn
-		// A step with a turn returns before the next step is called, which fixes their order.
+		// A step with the turn first or last returns before the next step is called, so that
+		// porcupine cannot reorder the two.
 		call, ret := 2*i, 2*i+1
 		if turn == anyTurn {
 			// All calls come before all returns, so that these steps overlap.
@@ -251,11 +259,11 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	return ops
 }
 
-// limited returns a copy of spec that charges each step to the budget of s, for one call of
-// porcupine with the given number of operations. Once the call has used callSteps, or the budget is
-// spent, or the context is done, the copy rejects every step, which quickly ends the call.
-// Porcupine then answers "not linearizable", so the caller must ignore the answer if exhausted
-// returns true.
+// limited returns a copy of spec that charges each step to the budget of s. The copy is for one
+// call of porcupine, with the given number of operations. It rejects every step once the call has
+// taken callSteps steps, the budget is spent, or the context is done. Porcupine then soon answers
+// "not linearizable". So the caller must ignore the answer if the returned function exhausted
+// reports true.
 //
 // s.left needs no mutex, because porcupine calls a model from one goroutine and waits for that
 // goroutine.
@@ -278,10 +286,10 @@ func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Mode
 	return spec, exhausted
 }
 
-// Visualize writes porcupine's visualization as a self-contained HTML page. The page shows
-// conflict, which is a result of [Conflict], among the holds around it. If conflict is empty, the
-// page shows the first holds. holds must not be empty. end is the end of the run: operations that
-// last longer are cut off just after it.
+// Visualize writes porcupine's visualization as a self-contained HTML page. The page shows the
+// given conflict, which is a result of [Conflict], and the holds around it. If the conflict is
+// empty, the page shows the first holds. There must be at least one hold. The argument end is the
+// time at which the run ended. Operations that last longer are cut off just after that time.
 func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration) error {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	// Select the holds around the conflict, the earlier holds that they depend on, and the conflict

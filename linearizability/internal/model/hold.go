@@ -13,7 +13,12 @@
 // holder, and a permit is room for one writer or for any number of readers. A semaphore has several
 // permits.
 //
-// The package knows nothing about histories, faults or promises, which its callers turn into holds.
+// In this package, a model is a definition of a correct lock, and a step is one operation on a
+// model, such as the acquire or the end of a hold. A report is a response that names a client as
+// the holder. An indeterminate acquire is one whose outcome is unknown. Reports and indeterminate
+// acquires are represented as holds too; see [HoldKind].
+//
+// The package knows nothing about histories, faults or promises. Its callers turn those into holds.
 // Begin with [Hold] and [Lock], and then read [Conflict], which runs the search.
 package model
 
@@ -33,8 +38,9 @@ type Interval struct{ From, To time.Duration }
 // At returns the interval of one instant.
 func At(t time.Duration) Interval { return Interval{t, t} }
 
-// A Hold is one client's possession of a lock. The lock was acquired at some instant in Acquire, and
-// was given up or expired at some instant in End, which may reach to Never.
+// A Hold is one client's possession of a lock. The lock was acquired at some instant in the
+// interval Acquire. It was given up or expired at some instant in the interval End, whose upper
+// bound may be Never.
 type Hold struct {
 	// ID identifies the hold. The caller chooses it, and uses it to recognize the hold in a result.
 	ID int
@@ -54,9 +60,9 @@ type Hold struct {
 	// Reacquired means that the acquire may have returned a lease that the client already had. The
 	// hold may then repeat that lease's token instead of having a greater token.
 	Reacquired bool
-	// Gap is a part of End in which the hold cannot have ended. It arises when a release has an
-	// unknown outcome: from Gap.From on the release can no longer take effect, and until Gap.To the
-	// lease cannot expire. There is no gap unless Gap.From is before Gap.To. Only [Lease] uses Gap.
+	// Gap is a part of End in which the hold cannot have ended. A gap arises when a release has an
+	// unknown outcome. The release can take effect only until Gap.From, and the lease cannot expire
+	// before Gap.To. There is no gap unless Gap.From is before Gap.To. Only [Lease] uses Gap.
 	Gap Interval
 }
 
@@ -91,7 +97,8 @@ type Model interface {
 // A step is one thing that happens to a hold, such as its acquire or its end. Porcupine passes
 // steps to the model as the inputs of operations.
 type step struct {
-	// verb says what happens. It is acquires, ends, or one of the further verbs in lease.go.
+	// verb says what happens. It is one of the constants acquires and ends, or one of the further
+	// verbs in lease.go.
 	verb string
 	*Hold
 	// turn orders the step among other steps that happen at the same instant.
@@ -119,9 +126,10 @@ const (
 // operation returns the porcupine operation for a step of h that takes effect at some instant in
 // the interval during.
 //
-// The given turn is ignored in two cases. A step whose interval is longer than an instant has no
-// fixed place. Neither has any step of a hold that may have ended by the time of its grant, because
-// the turns could put the end of that hold before its own acquire.
+// The given turn is replaced by anyTurn in two cases. The first is an interval that is longer than
+// an instant, because a turn orders only the steps at one instant. The second is a hold that may
+// have ended by the time of its grant, because the turns could put the end of that hold before its
+// own acquire.
 func operation(verb string, h *Hold, during Interval, turn turn) porcupine.Operation {
 	if h.Kind == Granted && h.End.From <= h.Acquire.To || during.From < during.To {
 		turn = anyTurn

@@ -10,24 +10,26 @@ import (
 // Lease is the model of a lease lock with one permit. Besides the grants, it checks reports:
 // responses that name a client as the holder (see [Reported]).
 //
-// Two things are uncertain for a long time. A hold may end at any time in a long interval, for
-// example if its holder crashed. And an indeterminate acquire, whose outcome is unknown, may take
-// effect at any time in a long interval. Trying each of these times would take porcupine
-// exponentially long, so the model postpones both decisions. A hold that may have ended keeps the
-// lock until another hold needs the lock. An indeterminate acquire takes effect only when a report
-// cannot be explained without it.
+// The time of two kinds of events can be very uncertain. A hold may end at any time in a long
+// interval, for example if its holder crashed. And an indeterminate acquire, whose outcome is
+// unknown, may take effect at any time in a long interval. Trying each of these times would take
+// porcupine exponentially long, so the model postpones both decisions. A hold that may have ended
+// keeps the lock until another hold needs the lock. An indeterminate acquire takes effect only when
+// a report cannot be explained without it.
 type Lease struct {
 	// Tokens requires the fencing tokens to rise in the order of the holds, as Lock.Tokens does.
 	Tokens bool
 }
 
-// The verbs that Lease has besides acquires and ends. Most of them do not stand for an action of a
-// client, but mark the time at which a possibility opens or closes. leaseOperations assigns the
+// A verb says what happens in a step. Lease has the following verbs besides the constants acquires
+// and ends. Most of them do not stand for an action of a client. They mark the time at which
+// something, such as the end of a hold, becomes possible or impossible. leaseOperations assigns the
 // times.
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
-	// lapses marks the start of Hold.Gap. From then on, the release can no longer take effect.
+	// lapses marks the start of Hold.Gap. A hold has a gap if its release has an unknown outcome.
+	// From the start of the gap, that release can no longer take effect.
 	lapses = "is released by now or not at all"
 	// expires marks the end of Hold.Gap. From then on, the lease may expire.
 	expires = "may expire"
@@ -39,7 +41,8 @@ const (
 	isReported = "is reported as the holder"
 )
 
-// phase is what the model knows about a hold at one point of a linearization.
+// phase is what the model knows about a hold after a number of steps. It is unrelated to the phase
+// of an event in a history.
 type phase uint8
 
 // The phases. The first three are for holds that have the lock, and entry.holds relies on that
@@ -52,7 +55,7 @@ const (
 	endable
 	// lapsed means that the hold is in its Gap: either it was released before the gap, or it lasts
 	// until the end of the gap. Another hold may take the lock, as in the phase endable. But if a
-	// report shows that the hold was not released, the hold becomes certain again.
+	// report shows that the lapsed hold was not released, that hold returns to the phase certain.
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
@@ -79,7 +82,7 @@ type leaseState struct {
 }
 
 // step returns the states that can follow s after op, or nil if op is not allowed in s. Only a
-// report can lead to more than one state. earlier is the result of earlierTokens.
+// report can lead to more than one state. The argument earlier is the result of earlierTokens.
 func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	h := op.Hold
 	switch op.verb {
@@ -138,20 +141,22 @@ func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 // nothing explains the response. Either a hold of the client has the lock already, or one of the
 // client's indeterminate acquires takes the lock now.
 //
-// It is enough to try one indeterminate acquire in each mode. The acquire that settles first is the
-// best choice, because the others remain available for longer to explain later reports.
+// It is enough to try one shared and one exclusive indeterminate acquire. The best choice is the
+// acquire whose interval ends first, because the others remain available for longer to explain
+// later reports.
 func (m Lease) report(s leaseState, client int) (states []leaseState) {
-	first := map[bool]*Hold{} // the indeterminate acquire that settles first, by Hold.Shared
+	first := map[bool]*Hold{} // the indeterminate acquire that ends first, keyed by Hold.Shared
 	for _, e := range s.entries {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			// If e still has the lock, then no settled acquire has taken the lock from e, and e was
-			// not released before its gap.
+			// Explain the report by e, which then still has the lock. So no acquire in the phase
+			// possible has taken the lock from e, and e was not released before its gap.
 			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
 			next = next.change(e.Hold, lapsed, certain)
 			if slices.Equal(next.entries, s.entries) {
-				// This explanation rules nothing out, so no other explanation can be better.
+				// This explanation leaves the state unchanged. It allows every later step that
+				// another explanation would allow, so the others need not be tried.
 				return []leaseState{s}
 			}
 			states = append(states, next)
@@ -189,8 +194,8 @@ func (s leaseState) with(h *Hold, p phase) leaseState {
 	return s
 }
 
-// change returns s with h moved from one phase to another. If h is not in the first phase, change
-// returns s as it is.
+// change returns s with h moved from one phase to another. If h is not in the old phase, s is
+// returned unchanged.
 func (s leaseState) change(h *Hold, from, to phase) leaseState {
 	if s.has(h, from) {
 		return s.with(h, to)
@@ -200,11 +205,12 @@ func (s leaseState) change(h *Hold, from, to phase) leaseState {
 
 // earlierTokens returns, for each hold with a known token, how many holds with known tokens must be
 // acquired before that hold. A writer must follow all holds with a smaller token. A reader must
-// follow the last writer with a smaller token, and all holds up to that writer's token.
+// follow the last writer with a smaller token, and all holds whose token is at most that writer's
+// token.
 //
-// The counts add no rule, because they follow from tokenState.after. They only speed up the search:
-// porcupine abandons a wrong order as soon as a hold is acquired too early, and not only when the
-// skipped hold is tried.
+// The counts add no rule, because they follow from tokenState.after. They only speed up the search.
+// If porcupine tries token 5 before token 4, the counts reject that order at once. Without them,
+// the order would fail only later, when porcupine tries token 4.
 func earlierTokens(holds []*Hold) map[*Hold]int {
 	known := slices.DeleteFunc(slices.Clone(holds), func(h *Hold) bool { return h.Token == 0 })
 	slices.SortFunc(known, func(a, b *Hold) int { return cmp.Compare(a.Token, b.Token) })
@@ -231,8 +237,8 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 }
 
 // leaseOperations returns the operations that stand for h in the Lease model. At the same instant,
-// a step that opens a possibility comes first and a step that closes a possibility comes last,
-// because that order is the most favorable to the lock.
+// a step that makes something possible, such as mayEnd, comes first. A step that makes something
+// impossible, such as settles, comes last. That order is the most favorable to the lock.
 func (h *Hold) leaseOperations() []porcupine.Operation {
 	switch h.Kind {
 	case Reported:
@@ -245,8 +251,8 @@ func (h *Hold) leaseOperations() []porcupine.Operation {
 	}
 	ops := []porcupine.Operation{
 		operation(acquires, h, h.Acquire, anyTurn),
-		// This step must follow the acquire, so its interval reaches at least to the end of
-		// Acquire.
+		// The step mayEnd must follow the acquire, so its interval reaches at least to
+		// h.Acquire.To.
 		operation(mayEnd, h, Interval{h.End.From, max(h.End.From, h.Acquire.To)}, first),
 		operation(ends, h, At(h.End.To), last),
 	}

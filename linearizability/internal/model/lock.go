@@ -21,7 +21,7 @@ type Lock struct {
 }
 
 // lockState is the state of the Lock model between two steps. Porcupine returns to earlier states
-// when it backtracks, so a step must copy holders instead of modifying the slice.
+// when it backtracks, so a step must copy the slice of holders instead of modifying it.
 type lockState struct {
 	holders []*Hold // sorted by ID
 	tokens  tokenState
@@ -45,7 +45,7 @@ func (m Lock) step(s lockState, op step) (next lockState, legal bool) {
 
 // permitsTaken returns how many permits the holders need together.
 func (m Lock) permitsTaken(holders []*Hold) int {
-	var writers []int // the client of each permit that a writer takes
+	var writers []int // for each permit that a writer takes, the writer's client
 	readers := 0      // 1 if the readers need a permit
 	// hasPermit reports whether h can use a permit that a writer of the same client has taken.
 	hasPermit := func(h *Hold) bool { return m.ThreadsShare && slices.Contains(writers, h.Client) }
@@ -63,7 +63,8 @@ func (m Lock) permitsTaken(holders []*Hold) int {
 }
 
 // encode implements Model. Each hold becomes two operations, its acquire and its end. At the same
-// instant, ends come before acquires, so that holds which only touch do not overlap.
+// instant, ends come before acquires, so that a hold may begin at the instant at which another
+// ends.
 func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 	var ops []porcupine.Operation
 	for _, h := range holds {

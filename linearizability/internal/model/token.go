@@ -25,7 +25,8 @@ func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 		token = floor + 1
 	}
 	// A client that acquires its own lease again may keep its token, which then equals the floor.
-	// That cannot have happened if the floor is the token of another client's exclusive hold.
+	// But if the floor is the token of another client's exclusive hold, an equal token is not the
+	// client's own, and is not allowed.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
 	kept := h.Reacquired && token == floor && !ofOtherWriter
 	t.greatest = max(t.greatest, token)
