@@ -1,9 +1,9 @@
 package replica
 
-// This file tells a command where its server is. A replica, the set-up command and the load learn
-// that in two ways: from placeholders in their command lines, such as {url} and {port}, and from
-// environment variables, such as REDIS_URL. The variables are built from scratch rather than
-// inherited, so that a program does not reach one of the user's own servers by accident.
+// This file tells a command where its server is. A replica, the set-up command and the load learn the
+// server's address in two ways: from placeholders in their command lines, such as {url} and {port},
+// and from environment variables, such as REDIS_URL. Only a few variables are inherited from this
+// process, so that an application does not reach one of the user's own servers by accident.
 
 import (
 	"cmp"
@@ -38,18 +38,18 @@ const EnvironmentNote = "\nnote: commands get a reduced environment and an empty
 	"\nnote: stores other than the backend are at the closed port " + closedAddress +
 	"\nnote: pass a variable with --env NAME or --env NAME=VALUE"
 
-// An environment has the values of the placeholders and the environment variables for one replica, or
-// for the set-up command and the load.
+// An environment has the values of the placeholders and the environment variables for a command. Each
+// replica has its own environment, and the set-up command shares one with the load.
 type environment struct {
 	// values maps the name of a placeholder, without its braces, to its value.
 	values map[string]string
 	// variables has the environment variables as NAME=VALUE. If a name occurs twice, the later entry
 	// counts.
 	variables []string
-	// ports has the port that was chosen for each {free-port} in the latest command, in order.
+	// ports has one port for each {free-port} in the latest command, in order.
 	ports []string
-	// variablePorts has the port that was chosen for each {free-port} in the --env flags, followed by
-	// the value of the variable PORT.
+	// variablePorts has one port for each {free-port} in the --env flags. Its last element is the
+	// value of the variable PORT.
 	variablePorts []string
 }
 
@@ -63,16 +63,16 @@ type site struct {
 	dir      string         // the probe's temporary directory
 }
 
-// ForAnyProbe returns the regular expression pattern with this probe's values of {lock} and
-// {namespace} replaced by expressions that match the values of any probe. A pattern in the profile
-// needs that, because each probe has its own values.
+// ForAnyProbe generalizes a regular expression so that it can be stored in the profile and used by
+// other probes. Each probe has its own values of {lock} and {namespace}. ForAnyProbe replaces this
+// probe's values by expressions that match the values of any probe.
 func (g *Group) ForAnyProbe(pattern string) string {
 	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
 
-// newEnvironment returns the environment of a command that reaches the server at the addresses in
-// via. name, such as "replica-0" or "load", is the value of {name}. newEnvironment also creates the
-// command's own directory, {dir}, and writes a kubeconfig file there.
+// newEnvironment returns the environment of a command that reaches the server at the addresses in the
+// argument via. The argument name, such as "replica-0" or "load", is the value of {name}.
+// newEnvironment also creates the command's own directory, {dir}, and writes a kubeconfig file there.
 func (s *site) newEnvironment(name string, via subject.Server) (*environment, error) {
 	addresses := via.Addresses
 	access := via.Credentials
@@ -116,7 +116,8 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	// The first {free-port} that was expanded above is that of PORT, which belongs at the end.
+	// e.ports[0] is the value of PORT, because PORT was expanded first. Move it to the end, so that
+	// the user's own ports come first.
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
 
 	// Create the directories and files that the variables refer to.
@@ -130,16 +131,16 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 }
 
 // ownVariables are set for every command, whatever the backend. They give each replica a name and a
-// port of its own, and ask for plain output. NO_PROXY is set because the program may get an HTTP
-// proxy from --env or a .env file, and must still send its requests straight to the replica's proxy.
+// port of its own, and ask for plain output. NO_PROXY is set because --env or a .env file may name an
+// HTTP proxy. Requests for the server must bypass that HTTP proxy.
 var ownVariables = []string{
 	"HOSTNAME={name}", "POD_NAME={name}", "PORT={free-port}", "TERM=dumb", "NO_COLOR=1", "PAGER=cat",
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied returns text with the direct address of each server replaced by the corresponding element
-// of addresses, which is normally the address of a proxy. The hosts localhost and 127.0.0.1 count as
-// the same.
+// proxied replaces the direct address of each server in text, and returns the new text. Server i gets
+// the address addresses[i], which is normally that of a proxy. The hosts localhost and 127.0.0.1
+// count as the same.
 func (s *site) proxied(text string, addresses []string) string {
 	for i, server := range s.direct.Addresses {
 		spellings := regexp.QuoteMeta(server)
@@ -154,12 +155,12 @@ func (s *site) proxied(text string, addresses []string) string {
 }
 
 // proxiedVariables returns the environment variables of this process that contain the address of a
-// server under test, rewritten as by proxied. A program that finds the server through a variable of
-// its own thus reaches the server through its proxy.
+// server under test, rewritten as by proxied. An application that finds the server through a variable
+// of its own thus reaches the server through its proxy.
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
-		// Test for an address by deleting it. Replacing it would not do, because the load's addresses
-		// are the direct ones, and the variable would stay the same.
+		// A variable contains an address if deleting the addresses changes it. Replacing the
+		// addresses would be no test: for the load, each direct address is replaced by itself.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
 		}
@@ -202,8 +203,9 @@ func (e *environment) command(words ...string) (command, variables []string) {
 }
 
 // writePorts writes e.ports, and then e.variablePorts, to the files port-1, port-2 and so on in
-// {dir}. A load that sends requests to the replicas reads their ports from these files. A placeholder
-// would not do, because each restart of a replica gets new ports while the load keeps running.
+// {dir}. A load that sends requests to the replicas reads their ports from these files. The load
+// cannot get the ports from a placeholder, because each restart of a replica gets new ports while the
+// load keeps running.
 func (e *environment) writePorts() (err error) {
 	for i, port := range slices.Concat(e.ports, e.variablePorts) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(e.values["dir"], fmt.Sprint("port-", i+1)), []byte(port+"\n"), 0o600))
@@ -212,7 +214,7 @@ func (e *environment) writePorts() (err error) {
 }
 
 // freePort returns a TCP port on which nothing listens now. If it cannot find one, it returns "0",
-// which asks a program to choose a port itself.
+// which asks an application to choose a port itself.
 func freePort() string {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -223,8 +225,8 @@ func freePort() string {
 }
 
 // closedVariables returns the variables of all known stores, with values that lead to closedAddress.
-// A program that also uses another store than the one under test then fails to connect, instead of
-// reaching the user's own server. kubeconfigFile is the value for KUBECONFIG.
+// An application that uses a second store, besides the one under test, then fails to connect to it,
+// instead of reaching the user's own server. kubeconfigFile is the value for KUBECONFIG.
 func closedVariables(kubeconfigFile string) (variables []string) {
 	e := &environment{values: map[string]string{
 		"address": closedAddress, "host": closedHost, "port": closedPort,
@@ -240,9 +242,9 @@ func closedVariables(kubeconfigFile string) (variables []string) {
 }
 
 // CheckEnv checks the flags of the form --env NAME, which pass a variable of this process on to the
-// application a. It returns an error if the variable is not set, or if it is one of the variables
-// that tell a program where the backend's server is, such as REDIS_URL on Redis. The user's value of
-// that variable would lead the program past its proxy, to the user's own server.
+// application. It returns an error if the variable is not set, or if it is one of the variables that
+// tell an application where the backend's server is, such as REDIS_URL on Redis. The user's value of
+// that variable would lead the application past its proxy, to the user's own server.
 func CheckEnv(a *subjects.Application, backendName string) error {
 	for _, name := range a.Env {
 		if strings.Contains(name, "=") {

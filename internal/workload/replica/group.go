@@ -33,24 +33,24 @@ import (
 type Group struct {
 	journal
 	site
-	// paramsOf returns the checker's parameters for a scenario of the workload.
+	// paramsOf is the workload's function that returns the checker's parameters for a scenario.
 	paramsOf func(scenario.Scenario) history.Params
 	// probe is the probe that is being played. The first run fills in its Profile.
 	probe script.Probe
-	// lease is the length of the program's lease, or a substitute if the length is unknown; see
+	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
 	// replicas has the replicas by their client numbers, such as script.Victim.
 	replicas []*Replica
-	// started implements DoneStarting.
+	// The function "started" tells the Limiter that the replicas have started; see DoneStarting.
 	started func()
-	// command is the process of the set-up command or the load whose output is shown in set-up
-	// errors. It is nil if there is no output to show.
+	// command is a process of the set-up command or of the load. Set-up errors show its output. It is
+	// nil if there is no output to show.
 	command atomic.Pointer[live.Process]
-	// scanned is the ID of the last request that scan has read from the log.
+	// scanned is the ID of the last request that the method scan has read from the proxies' log.
 	scanned wire.ID
-	// awaited has the requests that scan has read, but whose outcome is not known yet or which
-	// Hooks.Request has put off.
+	// awaited has the requests that have been read but not yet recorded. Either their outcome is
+	// still unknown, or Hooks.Request has returned false for them.
 	awaited []wire.ID
 	// fired reports whether the probe's fault has begun. A fault at a request begins only when the
 	// replica sends that request, which may be never.
@@ -59,8 +59,8 @@ type Group struct {
 	stopped error
 }
 
-// After these two reasons to stop a script, the probe still has a result. Any other reason makes Play
-// return an error.
+// If a script stops with ErrStuck or ErrSlowStart, the probe still has a result. Any other reason
+// makes Play return an error.
 var (
 	// ErrStuck means that no replica worked in time. The checker decides whether that is a violation.
 	ErrStuck = errors.New("nobody works")
@@ -70,14 +70,14 @@ var (
 )
 
 // Probe returns the probe that is being played. In the first run, the workload stores its
-// measurements in the probe's Profile, which the record then carries.
+// measurements in the probe's Profile, and Play returns them in the result.
 func (g *Group) Probe() *script.Probe { return &g.probe }
 
 // Secrets returns the redactor that masks the application's secrets.
 func (g *Group) Secrets() *redact.Redactor { return g.secrets }
 
 // Driver returns the executor's driver, which keeps the probe's clock and history. It is nil until
-// the server is up, and so may be used only by hooks.
+// Play has started the server, so only the functions in Hooks may use it.
 func (g *Group) Driver() *executor.Driver { return g.d }
 
 // Now returns the time since the start of the probe.
@@ -88,8 +88,8 @@ func (g *Group) Now() time.Duration { return g.d.Now() }
 func (g *Group) Replicas() []*Replica { return g.replicas }
 
 // Lock keeps the replicas from recording events until Unlock is called. Hooks.Event runs under the
-// same lock, so a workload can guard with it what it derives from the events, and see that together
-// with the replicas' states.
+// same mutex. A workload can therefore use Lock to guard the data that its Hooks.Event updates, and
+// to read that data and the replicas' states at the same instant.
 func (g *Group) Lock() { g.mu.Lock() }
 
 // Unlock undoes Lock.
@@ -119,14 +119,14 @@ func (g *Group) Failure(r *Replica, format string, args ...any) error {
 		lastOutput("program", r.process.Load()), lastOutput("command", g.command.Load()))
 }
 
-// Measures reports whether this is the application's first run, which has no profile yet and measures
-// one.
+// Measures reports whether this is the application's first run, which has no profile yet and must
+// measure the profile.
 func (g *Group) Measures() bool { return g.probe.Profile.Work == history.Work{} }
 
-// Until waits until done returns true, for at most limit, and reports whether it did. Time in which
-// the host stalls does not count towards the limit. Before each call of done, Until scans the new
-// requests, so that done sees the current state of the replicas. If the script has stopped, Until
-// returns false at once.
+// Until waits until the function "done" returns true, and reports whether that happened within the
+// time limit. Time in which the host stalls does not count towards the limit. Before each test, Until
+// reads the new requests from the proxies' log, so that the function sees the current state of the
+// replicas. If the script has stopped, Until returns false at once.
 func (g *Group) Until(limit time.Duration, done func() bool) bool {
 	return g.stopped == nil && g.d.Await(limit, func() bool {
 		g.scan()
@@ -134,8 +134,8 @@ func (g *Group) Until(limit time.Duration, done func() bool) bool {
 	})
 }
 
-// Wait sleeps for t, or until the script stops, and scans the new requests meanwhile. Unlike the
-// limit of Until, t is not extended when the host stalls.
+// Wait sleeps for t, or until the script stops, and reads the new requests from the proxies' log
+// meanwhile. Unlike the limit of Until, t is not extended when the host stalls.
 func (g *Group) Wait(t time.Duration) {
 	g.d.Until(t, func() bool {
 		g.scan()
@@ -168,8 +168,8 @@ func (g *Group) scan() {
 	})
 }
 
-// AttemptsWork reports whether a request that is meant as work still awaited its outcome when the
-// requests were last scanned.
+// AttemptsWork reports whether a replica has sent a request that is meant as work, and whose outcome
+// is not known yet. The answer is as of the last call of Until or Wait.
 func (g *Group) AttemptsWork() bool {
 	return slices.ContainsFunc(g.awaited, func(id wire.ID) bool {
 		return g.hooks.Classifier.Attempts(g.d.World().Requests().Get(id))
@@ -185,12 +185,12 @@ func (g *Group) Progressed(replicas ...*Replica) func() bool {
 	}
 }
 
-// WorkLimit returns how long the checker lets it take until some replica works, once no fault is in
-// the way.
+// WorkLimit returns the checker's time limit for some replica to work. The time counts from when no
+// fault prevents the work any more.
 func (g *Group) WorkLimit() time.Duration { return limits.WorkLimit(g.probe.Profile, g.lease) }
 
 const (
-	// FirstStartLimit is how long the first run waits for the program to start or to work. It is
+	// FirstStartLimit is how long the first run waits for the application to start or to work. It is
 	// generous because nothing has been measured yet.
 	FirstStartLimit = time.Minute
 	// FirstUnits is how many units of work show that a service really works. One unit is not enough,
@@ -206,7 +206,7 @@ func (g *Group) StartLimit() time.Duration {
 	return g.WorkLimit()
 }
 
-// The messages of the set-up errors that are detected in more than one place.
+// These messages belong to set-up errors that are detected in more than one place.
 const (
 	// BypassedMessage is the message for a replica that works although it has not reached the server
 	// through its proxy.
@@ -218,9 +218,10 @@ const (
 		"give each its own with {free-port} and {dir}, and if the lock is a file, use --backend none"
 )
 
-// AwaitAsking waits until each of the replicas has asked for the lock, worked or exited, for at most
-// limit each. It stops the script if a replica does none of these. The costly part of the probe's
-// start is then over, so AwaitAsking lets the Limiter admit another probe.
+// AwaitAsking waits until each of the replicas has asked for the lock, worked or exited. It stops the
+// script if a replica does none of these within the time limit, which applies to each replica
+// separately. The costly part of the probe's start is then over, so AwaitAsking lets the Limiter
+// admit another probe.
 func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	for _, r := range replicas {
 		asked := g.Until(limit, func() bool {
@@ -236,12 +237,13 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	g.started()
 }
 
-// StartHeld starts the given replicas, and holds back their requests until all of them have connected
-// and ready returns true. The requests then reach the server at the same moment, however long each
-// process took to start.
+// StartHeld starts the given replicas, and holds back their requests until all replicas have
+// connected and the function ready returns true. The requests then reach the server at the same
+// moment, however long each process took to start.
 //
-// The hold is injected into the world directly, so that the history does not show it as a fault. It
-// only lines the replicas up, and a fault in the history would excuse their failures.
+// The requests are held back by a fault that bypasses the driver, and so does not appear in the
+// history. That fault only lines the replicas up. If the history showed it, the checker would excuse
+// the replicas' failures.
 func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	for _, r := range replicas {
 		if g.d.HasServer() || g.d.TracesFiles() {
@@ -254,9 +256,9 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 		}
 		r.Start()
 	}
-	// A replica is missing if it has not exited, and has not yet connected to its proxy or, for a
-	// lock in files, made its first file call. The wait for a file call has a shorter limit, because
-	// a program need not make any.
+	// A replica is missing until it has exited or has connected to its proxy. If the lock is in
+	// files, a first system call on a shared file takes the place of the connection. The wait for
+	// that call has a shorter limit, because an application need not make any.
 	firstCall := g.d.Timer(timing.Start(g.probe.Profile.Work.Startup.D(), g.lease))
 	missing := func(r *Replica) bool {
 		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
@@ -272,9 +274,9 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	g.started()
 }
 
-// Inject injects f, and returns a function that ends the fault. fired, if not nil, is called when the
-// fault begins; see executor.Driver.Inject. An error in injecting or ending the fault stops the
-// script. If the script has stopped already, Inject does nothing.
+// Inject injects f, and returns a function that ends the fault. The function "fired", if not nil, is
+// called when the fault begins; see executor.Driver.Inject. An error in injecting or ending the fault
+// stops the script. If the script has stopped already, Inject does nothing.
 func (g *Group) Inject(f fault.Fault, fired func()) (end func()) {
 	if g.stopped != nil {
 		return func() {}
@@ -304,8 +306,8 @@ func (g *Group) Restart(r *Replica) {
 	}
 }
 
-// Arm injects f, which is the probe's fault or a variant of it, and returns a function that ends the
-// fault. Fired reports true once the fault has begun. A fault at a request begins only when that
+// Arm injects f, which is the probe's fault or is derived from it, and returns a function that ends
+// the fault. Fired reports true once the fault has begun. A fault at a request begins only when that
 // request is sent, which may be after Arm has returned.
 func (g *Group) Arm(f fault.Fault) (end func()) {
 	return g.Inject(f, func() {
@@ -314,8 +316,9 @@ func (g *Group) Arm(f fault.Fault) (end func()) {
 	})
 }
 
-// WaitBySeed waits for a fraction of period that depends on the scenario's seed, so that repetitions
-// of a probe inject their fault at different moments. With the seed 0 it does not wait.
+// WaitBySeed waits for a fraction of the given period. The fraction depends on the scenario's seed,
+// so that repetitions of a probe inject their fault at different moments. With the seed 0 it does not
+// wait.
 func (g *Group) WaitBySeed(period time.Duration) {
 	// The multiples of the golden ratio, modulo 1, are spread evenly, however many seeds are used.
 	const goldenRatio = 0.618

@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// inherited has the names of the variables that a command inherits, as patterns for path.Match. The
-// command also inherits the variables that toolDirs names.
+// The list "inherited" has the names of the variables that a command inherits, as patterns for
+// path.Match. The keys of the map that toolDirs returns are inherited as well.
 var inherited = []string{
 	"PATH", "PWD", "SHELL", "USER", "LOGNAME", "LANG", "LANGUAGE", "LC_*", "TZ", "TZDIR", "TMPDIR", "TMP", "TEMP",
 	"LD_LIBRARY_PATH", "DYLD_*_PATH", "SSL_CERT_FILE", "SSL_CERT_DIR",
@@ -31,7 +31,8 @@ var inherited = []string{
 // variables the tools would find nothing. An empty value means that the variable gets no default.
 func toolDirs(home string) map[string]string {
 	in := filepath.Join
-	// These two calls fail if there is no home directory, and the caller then uses no defaults.
+	// These two calls fail if there is no home directory, and inheritedVariables then uses no
+	// defaults.
 	cache, _ := os.UserCacheDir()
 	config, _ := os.UserConfigDir()
 	xdg := func(name, otherwise string) string {
@@ -86,8 +87,9 @@ func lastMatch(pattern string) string {
 }
 
 // inheritedVariables returns the variables, as NAME=VALUE, that a command needs in order to start as
-// it would in the user's shell. They are the variables of this process that inherited or toolDirs
-// names, and the defaults of toolDirs for the variables that are not set.
+// it would in the user's shell. A variable of this process is included if its name matches the list
+// "inherited", or is a key in the map of toolDirs. For a key that this process has not set, the map's
+// default is included.
 func inheritedVariables() (variables []string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")

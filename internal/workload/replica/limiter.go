@@ -37,8 +37,8 @@ type Limiter struct {
 const maxMemory = 6 << 30
 
 // Workers returns how many probes of s may run side by side, given the host's CPUs and the memory
-// that a probe needs. It returns 1 until a first probe has run, because the memory is not known
-// before.
+// that a probe needs. It returns 1 until a first probe has run, because the memory is not known until
+// then.
 func (l *Limiter) Workers(s scenario.Scenario) int {
 	// Many probes can share a CPU, because a probe spends most of its time waiting.
 	const perCPU = 16
@@ -56,8 +56,9 @@ func (l *Limiter) Workers(s scenario.Scenario) int {
 // admit waits until another probe may start, or until ctx ends. The probe should call started once
 // its replicas are running, and must call done when it ends.
 //
-// At most two probes for each CPU are starting at any time. The same number may run even while the
-// host is busy, because something other than the probes may be keeping it busy.
+// At most two probes for each CPU are starting at any time. While the host is busy, admit waits only
+// if two probes for each CPU are already running. Otherwise an unrelated process that keeps the host
+// busy would block all probes.
 func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()

@@ -25,8 +25,8 @@ func (g *Group) runLoad(ctx context.Context, env *environment) {
 // resumes p afterwards. The command is suspended rather than killed because it may number its tasks
 // with a counter, and would repeat IDs after a restart.
 //
-// A command is never suspended in its first second. A load that exits sooner is held back between two
-// runs instead, by runLoad.
+// A command is never suspended in its first second. If the load exits sooner than that, runLoad
+// delays its next start instead.
 func (g *Group) throttle(p *live.Process) {
 	// pollInterval is the time between two tests of whether the load must wait.
 	const pollInterval = 50 * time.Millisecond
@@ -50,7 +50,8 @@ func (g *Group) throttle(p *live.Process) {
 // loadMustWait reports whether the workload wants the load to be suspended for now.
 func (g *Group) loadMustWait() bool { return g.hooks.LoadMustWait != nil && g.hooks.LoadMustWait() }
 
-// readLoad passes a line of the load's output to the workload, if the workload wants such lines.
+// readLoad passes a line of the load's output to the workload, if the workload has asked for the
+// load's output.
 func (g *Group) readLoad(line string) {
 	if g.hooks.LoadLine != nil {
 		g.hooks.LoadLine(line)

@@ -29,16 +29,19 @@ import (
 // A PlayFunc plays the probe of a scenario, for one application.
 type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 
-// A CrashFunc returns a checked run in which a replica crashes while it works, and adds to the profile
-// m how long the other replicas took to make up for that. s is the scenario without a probe. If
-// strict is set, a replica gets no extra time to become ready.
+// A CrashFunc plays a probe in which a replica crashes while it works, and returns the checked
+// result. It stores in the profile m how long the other replicas needed to take over the work. s is
+// the scenario without a probe. If the argument strict is true, the replicas get no extra time to
+// become ready before the crash.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
 
-// Measure measures an application with two runs. calm is a run without a fault, and its
-// Scenario.Probe has the profile. crash is the result of measureCrash, or nil if calm has a violation
-// that leaves nothing to learn from faults. The errors are those of play and measureCrash.
+// Measure measures an application with two runs. The result named calm is the run without a fault,
+// and its Scenario.Probe has the profile. The result named crash comes from measureCrash. It is nil
+// if the run without a fault already has a violation other than a replica's exit with an error,
+// because faults would then show nothing new. Measure returns the errors of the two functions that
+// are passed in.
 func Measure(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, strict bool, measureCrash CrashFunc,
 ) (calm, crash *executor.Result, err error) {
@@ -47,22 +50,24 @@ func Measure(
 		return nil, nil, err
 	}
 	workload.Judge(ctx, calm)
-	// Go on if a replica has merely failed, because that says nothing about what the others do under
-	// faults.
+	// Go on if a replica has merely exited with an error, because that says nothing about what the
+	// other replicas do under faults.
 	grave := func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }
 	if slices.ContainsFunc(calm.Verdict.Symptoms, grave) {
 		return calm, nil, nil
 	}
 	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile, strict)
-	// If calm has a violation, an error is taken for its consequence, and the violation is reported.
+	// If the run without a fault had a violation, that violation has probably caused the error. Drop
+	// the error then, so that the violation is reported.
 	if err != nil && (calm.Outcome.Status != executor.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
 	return calm, crash, nil
 }
 
-// PlayCrash plays and checks the probe of s until its server starts and hit reports that the crash
-// has hit as intended, but at most workload.Attempts times. It returns the last run.
+// PlayCrash plays and checks the probe of s. It repeats the probe if the server does not start, or if
+// the function "hit" reports that the crash came at the wrong moment. It makes at most
+// workload.Attempts runs. It returns the last of them.
 func PlayCrash(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, hit func(*executor.Result) bool,
 ) (r *executor.Result, err error) {
@@ -111,8 +116,9 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 	return nil
 }
 
-// Run plans the two probes without a fault, calls planFaults to plan the others, and runs them all.
-// lease is the TTL with which the probes are checked, for an estimate of how long they take.
+// Run plans the two probes that have no fault, calls planFaults to plan the probes that have one, and
+// runs them all. lease is the TTL with which the probes are checked. Run uses it to estimate how long
+// they will take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
 	// A run that ends early may still get a summary, which then needs this note too.
 	defer e.noteFailsIfHeld()
@@ -129,8 +135,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 		return err
 	}
 	e.adoptViolations()
-	// A probe lasts about as long as the run with the crash did. The probes run in waves, and one more
-	// wave confirms the findings.
+	// A probe lasts about as long as the run with the crash did. The estimate assumes that the probes
+	// run in waves of one probe for each worker. One more wave is added for the runs that confirm the
+	// findings.
 	each := timing.ApplicationProbe(e.crash.Counters.Wall, limits.WorkLimit(e.Profile, lease))
 	probes := len(e.Selected())
 	workers := e.Workers(executor.Fresh)
@@ -155,25 +162,26 @@ func (e *Planner) noteFailsIfHeld() {
 // adoptViolations counts the runs of the measurement that have a violation as runs of their probes.
 func (e *Planner) adoptViolations() {
 	for _, r := range e.Crashes {
-		// That nobody took over counts only in the last crash, which has waited for longer than any
-		// probe will. In an earlier crash, the other replica may not have been ready.
+		// A missing takeover (verdict.Stuck) counts only in the last run with a crash, which has
+		// waited for longer than any probe will. In an earlier run, the surviving replica may not
+		// have been ready yet.
 		counts := func(s verdict.Symptom) bool { return s.Violates() && (r == e.crash || s.Kind != verdict.Stuck) }
 		if slices.ContainsFunc(r.Verdict.Symptoms, counts) {
 			e.Adopt(r)
 		}
 	}
-	// A violation without any fault is reported whatever the user has selected.
+	// A violation without any fault is reported even if the user has selected only other probes.
 	if e.Calm.Outcome.Status == executor.ProbeViolation {
 		e.Adopt(e.Calm)
 		e.Add(*e.Calm.Scenario.Probe).SetOptional(false)
 	}
 }
 
-// AddSupported plans those of the probes whose faults can be injected with this backend and
-// protocol, and records the other faults as unsupported.
+// AddSupported plans each of the given probes whose fault can be injected with this backend and its
+// protocol. It records the faults of the remaining probes as unsupported.
 func (e *Planner) AddSupported(probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // cannot fail, because the measurement has used the backend
-	lacks, _ := world.Lacks(kind, e.Subject)                // after an error, a probe that cannot run says so itself
+	lacks, _ := world.Lacks(kind, e.Subject)                // if this fails, an unsupported probe fails when it is played
 	parsed := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return !q.Opaque })
 	conflicts := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return q.Conflicts })
 	for _, p := range probes {

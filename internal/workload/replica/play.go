@@ -1,7 +1,7 @@
 package replica
 
 // This file runs one probe from beginning to end. It has the executor start a server and create the
-// replicas, runs the set-up command, the load and the probe's script, and completes the record.
+// replicas, runs the set-up command, the load and the probe's script, and completes the result.
 
 import (
 	"cmp"
@@ -33,17 +33,19 @@ import (
 // [Group.Play]. The fields are required unless they are said to be optional.
 type Hooks struct {
 	// Classifier decides which requests are the lock's. The time of a replica's last such request is
-	// its State.Asked, and the record keeps those requests.
+	// its State.Asked, and the probe's result keeps the lock's requests.
 	Classifier *Classifier
-	// ClassOf tells the proxies the class of a request, by which a fault selects its requests.
+	// ClassOf returns the class of a request. The proxies call it, because a fault may be aimed at
+	// the requests of one class.
 	ClassOf func(wire.Request) fault.Class
 	// Script starts the replicas and injects the fault. It is called once the set-up command has
-	// succeeded, and the load runs until it returns.
+	// succeeded, and the load runs until Script returns.
 	Script func()
 
 	// Line is called for each line that a process of r prints, on a goroutine of that process. It
 	// returns the operation under which the line is to be recorded, history.OpWork or
-	// history.OpOutput. record is false if the hook has recorded the line's meaning itself.
+	// history.OpOutput. Its second result is false if the line must not be recorded, because the hook
+	// has already recorded what the line means.
 	Line func(r *Replica, line string) (op history.Op, record bool)
 	// Request is called on the script's goroutine for each request whose outcome is known, except
 	// those that only maintain a connection. It records what the request means. If it returns false,
@@ -58,17 +60,17 @@ type Hooks struct {
 	// LoadMustWait is optional. It is polled, and the load is suspended while it returns true.
 	LoadMustWait func() bool
 
-	// Complete is optional. It is called after the script, while the record still has all requests.
-	// It may change the history and the probe's profile. Play returns its error.
+	// Complete is optional. It is called after the script, while the result still has all requests.
+	// It may change the history and the probe's profile. If it returns an error, so does Play.
 	Complete func(*executor.Result) error
-	// Assess is called with the finished record, unless a replica started too slowly or the fault did
-	// not fire. It marks the record if the probe has missed its aim for a reason that only the
-	// workload knows.
+	// Assess is called with the finished result, unless a replica started too slowly or the fault did
+	// not fire. If the probe did not test what it was meant to, Assess says so in the result's status
+	// or history. It looks for reasons that only the workload knows.
 	Assess func(*executor.Result)
 }
 
-// Play runs the group's probe on a new server, and returns the record of the run, which the caller
-// must still check. It first waits until l admits the probe. Play's errors are those of
+// Play runs the group's probe on a new server, and returns the result, which the caller must still
+// pass to the checker. Play first waits until l admits the probe. Play's errors are those of
 // executor.Lab.Run, and include set-up errors. A group can be played only once.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire. Otherwise
@@ -101,9 +103,9 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 			return err
 		},
 	})
-	// A probe with a wrong clock runs the program under libfaketime. The same set-up has worked in
-	// the first run, so a set-up error here means that this probe is unsupported, not that the user
-	// erred.
+	// A probe with a wrong clock runs the application under libfaketime. The same command has worked
+	// without libfaketime in the first run. So a set-up error here means that this probe is
+	// unsupported, not that the user erred.
 	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under libfaketime")
 	}
@@ -113,7 +115,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	return r, nil
 }
 
-// NewGroup returns the group for the probe of s, which has no replicas and no driver until it is
+// NewGroup returns the group for the probe of s. The group has no replicas and no driver until it is
 // played. params is the workload's function for the checker's parameters; see [Params]. NewGroup
 // returns a set-up error if the backend is simulated.
 func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenario.Scenario) history.Params) (*Group, error) {
@@ -131,8 +133,9 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 	return g, nil
 }
 
-// boot creates the replica for the machine m, without starting the program. The world calls boot once
-// for each machine, in the order of their client numbers, so g.replicas is indexed by client number.
+// boot creates the replica for the machine m, without starting the application. The world calls boot
+// once for each machine, in the order of their client numbers, so g.replicas is indexed by client
+// number.
 func (g *Group) boot(m world.Machine) (_ world.Client, err error) {
 	r := &Replica{
 		journal: &g.journal,
@@ -152,7 +155,7 @@ func (g *Group) boot(m world.Machine) (_ world.Client, err error) {
 }
 
 // generate runs the set-up command, plays the probe's script while the load runs, and returns the
-// record. The executor calls it once the server is up and the replicas have been created.
+// result. The executor calls it once the server is up and the replicas have been created.
 func (g *Group) generate() (*executor.Result, error) {
 	// The set-up command and the load reach the server without a proxy, so that the replicas' faults
 	// do not hit them and their requests are not logged.
@@ -187,8 +190,8 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	// Set-up errors show the output of g.command. Prefer a run that has ended to a run in progress,
-	// because a run that has just started may not have printed its error yet.
+	// Set-up errors show the output of g.command. Prefer a process that has exited to one that is
+	// still running, because a process that has just started may not have printed its error yet.
 	g.command.CompareAndSwap(nil, p)
 	g.throttle(p)
 	g.command.Store(p)
@@ -220,7 +223,7 @@ func (g *Group) record() (*executor.Result, error) {
 	r.Params = p
 	r.Counters.Wall = p.End
 
-	// If the probe did not test what it was meant to, say so, lest it count as a pass.
+	// If the probe did not test what it was meant to, say so, so that it does not count as a pass.
 	worked := func(r *Replica) bool { return r.Status().Progress > 0 }
 	switch {
 	case slow:
@@ -249,7 +252,7 @@ func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) histor
 	m := s.Probe.Profile
 	contract := history.Contract{}
 	switch {
-	case m.Deadline: // the program's requests state the lease
+	case m.Deadline: // the application's requests state the lease
 		ttl = m.Lease
 		contract.Lease = history.Renewed
 	case s.Application != nil && s.Application.TTL > 0:

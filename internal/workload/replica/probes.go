@@ -16,8 +16,8 @@ import (
 
 // The values of script.Probe.Script for an application. They say how the replicas start.
 const (
-	// InTurn starts one replica, and starts the others once the first works. Every probe with a fault
-	// uses InTurn.
+	// InTurn starts one replica, and starts the others once the first replica works. Every probe with
+	// a fault uses InTurn.
 	InTurn = "in-turn"
 	// Together starts three replicas, and lets their first requests reach the server at the same
 	// moment, to provoke a race. It has no fault.
@@ -28,8 +28,8 @@ const (
 // the steps in which a fault hits a replica.
 const Server = "server"
 
-// Terminated is the reaction in which the victim gets SIGTERM while the fault holds it up, as a hung
-// process would from its supervisor. The fault then ends, so that the victim can shut down.
+// Terminated is the reaction in which the victim gets SIGTERM while the fault blocks it. A supervisor
+// would send that signal to a hung process. The fault then ends, so that the victim can shut down.
 const Terminated script.Reaction = "terminate"
 
 // Amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
@@ -48,14 +48,15 @@ func Amount(info faulttable.Info, lease time.Duration) int64 {
 		return int64(timing.LeaderClockShift(lease))
 	}
 	// A temporary offset sets the clock behind. A clock that was set ahead would jump back when the
-	// fault ends, and a program that schedules its work by that clock would then sleep for longer
-	// than the probe lasts.
+	// fault ends, and an application that schedules its work by that clock would then sleep for
+	// longer than the probe lasts.
 	return -int64(timing.LeaderClockShift(lease))
 }
 
 // BreaksConnections reports whether f breaks the connections of replicas that keep running, as a
-// disconnect, a restart of the server or a failover does. Such a fault does its harm however short it
-// is, so it is probed twice: briefly, and for a long time with the reaction script.Long.
+// disconnect, a restart of the server or a failover does. Such a fault can do harm even if it is
+// short. It therefore gets two probes: one in which it is brief, and one with the reaction
+// script.Long in which it lasts.
 func BreaksConnections(f fault.Fault) bool {
 	return faultinfo.Span(f) == faulttable.Recovering && faultinfo.Impact(f) != faulttable.Kills
 }

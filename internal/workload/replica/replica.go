@@ -32,19 +32,19 @@ type journal struct {
 	// hooks are the parts of the probe that the workload supplies.
 	hooks Hooks
 
-	// mu guards the calls of advances and of hooks.Event, and the state of each replica; see
-	// Group.Lock.
+	// mu guards the calls of the functions advances and hooks.Event, and the state of each replica;
+	// see Group.Lock.
 	mu sync.Mutex
-	// advances reports whether an event shows the application making progress; see
-	// worklog.Progress. It remembers earlier events, so it must be called for each event in
-	// turn.
+	// The function "advances" reports whether an event shows the application making progress; see
+	// worklog.Progress. It remembers earlier events, so it must be called for each event in turn.
 	advances func(history.Event) bool
 }
 
 // A State sums up what a replica has done so far, in all its processes. Times count from the start of
 // the probe, and are 0 if the event has not happened yet.
 type State struct {
-	// Units counts the units of work, or the tasks that the replica has begun.
+	// Units counts the units of work, or, in an application with tasks, the tasks that the replica
+	// has begun.
 	Units int
 	// Lines counts the lines of output that are not work.
 	Lines int
@@ -61,29 +61,31 @@ type State struct {
 	Progress time.Duration
 }
 
-// A Replica supervises one copy of the program, much as systemd would. While the program is wanted,
-// the replica starts a new process whenever the previous process has exited. It implements
-// world.Client.
+// A Replica supervises one copy of the application, much as systemd would. After a call of Start the
+// application is "wanted", and the replica starts a new process whenever the previous process has
+// exited. It implements world.Client.
 type Replica struct {
 	*journal
 	state   State         // guarded by journal.mu
 	index   int           // the replica's client number in the history and in the log of requests
 	host    world.Host    // starts processes so that the replica's faults reach them
-	command []string      // the program and its arguments, with the placeholders still in them
-	env     *environment  // the values of the placeholders, and the program's variables
+	command []string      // the application and its arguments, with the placeholders still in them
+	env     *environment  // the values of the placeholders, and the application's variables
 	delay   time.Duration // the time from the exit of a process to the start of the next process
 
-	// starting is held while a process starts, so that a crash cannot miss the new process.
+	// The mutex "starting" is held while a process starts, so that a crash cannot miss the new
+	// process.
 	starting sync.Mutex
-	// wanted reports whether the program should run. Clearing it prevents the next start, but does
-	// not end the current process.
+	// wanted reports whether the application should run. Clearing it prevents the next start, but
+	// does not end the current process.
 	wanted atomic.Bool
-	// wake tells Run that wanted has been set. It has a buffer of one, so that no signal is lost.
+	// wake tells Run that the flag "wanted" has been set. It has a buffer of one, so that no signal
+	// is lost.
 	wake chan struct{}
 	// process is the latest process, which may have exited. It is nil before the first start.
 	process atomic.Pointer[live.Process]
-	// killed is when a crash fault killed the latest process, in nanoseconds since the start of the
-	// probe. It is 0 if the process has not been killed.
+	// The field "killed" is the time at which a crash fault killed the latest process, in nanoseconds
+	// since the start of the probe. It is 0 if the process has not been killed.
 	killed atomic.Int64
 }
 
@@ -91,13 +93,13 @@ const (
 	// RestartDelay is the time from the exit of a service to its next start.
 	RestartDelay = time.Second
 	// repeatDelay is the time from the exit of a job, or of the load, to its next start. It is short
-	// because a job that finds the lock held may exit at once, and must try again while the holder is
-	// still working. Otherwise a lock that ends before the work does would go unnoticed.
+	// because a job that finds the lock held may exit at once. That job must try again while the
+	// holder is still working, or a lock that expires during the work would go unnoticed.
 	repeatDelay = 200 * time.Millisecond
 )
 
-// Start asks Run to start the program, and to restart it after each exit. It does not wait for the
-// process to start.
+// Start asks Run to start the application, and to restart it after each exit. It does not wait for
+// the process to start.
 func (r *Replica) Start() {
 	r.wanted.Store(true)
 	select {
@@ -106,18 +108,18 @@ func (r *Replica) Start() {
 	}
 }
 
-// KeepDown prevents the next start of the program, until Start is called. It does not end the current
-// process.
+// KeepDown prevents the next start of the application, until Start is called. It does not end the
+// current process.
 func (r *Replica) KeepDown() { r.wanted.Store(false) }
 
-// Wanted reports whether the program is meant to run, and so is restarted after an exit.
+// Wanted reports whether the application is meant to run, and so is restarted after an exit.
 func (r *Replica) Wanted() bool { return r.wanted.Load() }
 
 // Index returns the replica's client number in the history and in the log of requests.
 func (r *Replica) Index() int { return r.index }
 
 // Crash implements world.Client. The world calls it just before it kills the replica's process. The
-// program then stays down until Start is called.
+// application then stays down until Start is called.
 func (r *Replica) Crash() {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -125,7 +127,7 @@ func (r *Replica) Crash() {
 	r.killed.Store(int64(r.d.Now()))
 }
 
-// Run implements world.Client. It runs one process after another whenever the program is wanted,
+// Run implements world.Client. It runs one process after another whenever the application is wanted,
 // until ctx ends.
 func (r *Replica) Run(ctx context.Context) {
 	for ctx.Err() == nil {
@@ -142,8 +144,8 @@ func (r *Replica) Run(ctx context.Context) {
 	}
 }
 
-// portInUse matches the error that a program prints if it cannot listen on a port because the port is
-// taken.
+// portInUse matches the error that an application prints if it cannot listen on a port because the
+// port is taken.
 var portInUse = regexp.MustCompile(`(?i)address already in use|EADDRINUSE`)
 
 // runOnce starts one process, waits for its exit, and adds the exit to the history. It returns an
@@ -158,7 +160,7 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	<-p.Done()
 	e := history.Event{Op: history.OpExit, Phase: history.OK, Detail: "exits"}
 	if killed := r.killed.Load(); killed > 0 && p.Result() != nil {
-		// A fault has killed the process, so the exit is not the program's failure.
+		// A fault has killed the process, so the exit is not the application's failure.
 		e.At = killed
 		e.Phase = history.Info
 		e.Detail = "is killed"
@@ -174,8 +176,9 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	return nil
 }
 
-// launch starts a process, and arranges for the lines that it prints to be added to the history and
-// to said. If the program is no longer wanted, launch returns neither a process nor an error.
+// launch starts a process, and has each line that the process prints added to the history. The lines
+// are also passed to said.add. If the application is no longer wanted, launch returns neither a
+// process nor an error.
 func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -207,8 +210,8 @@ func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	return p, nil
 }
 
-// MaxLines is how many lines of ordinary output are kept of each replica, and of the load. A program
-// may print without end, so later lines are dropped.
+// MaxLines is how many lines of ordinary output are kept for each replica, and for the load. An
+// application may print without end, so later lines are dropped.
 const MaxLines = 5000
 
 // Note adds an event of r to the history, and updates r.state. If e.At is 0, the event gets the
@@ -220,7 +223,7 @@ func (r *Replica) Note(e history.Event) {
 	e.At = cmp.Or(e.At, int64(r.d.Now()))
 	e.Client = r.index
 	// workEvery is the least time between two recorded units of work. Closer units would tell the
-	// checker nothing, because it trusts the time of a unit only to within WorkSlack.
+	// checker nothing, because the recorded time of a unit may be late by up to WorkSlack.
 	const workEvery = limits.WorkSlack / 10
 	// maxText is how many bytes of an event's text are kept.
 	const maxText = 200
@@ -259,8 +262,8 @@ func (r *Replica) Note(e history.Event) {
 	r.d.Notify()
 }
 
-// Status returns a copy of r.state. If there is no server, the lock may send no request that can be
-// seen, so the replica counts as having asked for the lock when its process started.
+// Status returns a copy of r.state. If there is no server, the application may take its lock without
+// any visible request. The replica then counts as having asked for the lock when its process started.
 func (r *Replica) Status() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -275,9 +278,10 @@ func (r *Replica) Status() State {
 func (r *Replica) StatusLocked() State { return r.state }
 
 // Runs reports whether the latest process of r is still running. After a fault that kills only the
-// main process, runs stays true until the children of that process have exited too.
+// main process, Runs returns true until the children of that process have exited too.
 func (r *Replica) Runs() bool {
-	// Wait for a start in progress, because a new process may work before launch has stored it.
+	// If a process is being started, wait for that. The new process may already be working before the
+	// method launch has stored it in r.process.
 	r.starting.Lock()
 	defer r.starting.Unlock()
 	p := r.process.Load()
@@ -296,15 +300,15 @@ func (r *Replica) Runs() bool {
 // connected to the proxy.
 func (r *Replica) Unconnected() bool { return r.d.HasServer() && !r.host.Connected() }
 
-// setupError returns an error that blames the user's command or flags, rather than the program's
+// setupError returns an error that blames the user's command or flags, rather than the application's
 // lock. It wraps executor.ErrSetup.
 func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", executor.ErrSetup, fmt.Sprintf(format, args...))
 }
 
 // lastOutput returns the last lines that p has printed, under a heading, for the end of an error
-// message. whose names p in the heading, as in "program". The result is "" if p is nil or has printed
-// nothing.
+// message. The first argument is the word for p in the heading, such as "program". The result is ""
+// if p is nil or has printed nothing.
 func lastOutput(whose string, p *live.Process) string {
 	const shown = 8
 	if p == nil || p.Output() == "" {

@@ -10,13 +10,13 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// secretsOf adds the secrets in the commands and variables of a to the Redactor of this process, and
-// returns that Redactor.
+// secretsOf adds the secrets in the application's commands and variables to the Redactor of this
+// process, and returns that Redactor.
 func secretsOf(a *subjects.Application) *redact.Redactor {
 	secrets := redact.FromProcess()
 	// Search each word of the command as a command line of its own, because a word may be a shell
-	// script. Also search the command as a whole, which is put together in lines[2], because a flag
-	// and its secret value may be separate words.
+	// script. Also search the command as a whole, because a flag and its secret value may be separate
+	// words. The loop puts the whole command together in lines[2].
 	lines := append([]string{a.Setup, a.Load, ""}, a.Command...)
 	for _, word := range a.Command {
 		if strings.Contains(word, " ") {
@@ -43,9 +43,9 @@ func withoutPlaceholders(text string) string {
 	return placeholder.ReplaceAllString(text, redact.Mask)
 }
 
-// WithoutSecrets returns a copy of a that may be shown in reports and saved in files: each secret is
-// replaced by redact.Mask. If the whole value of an --env variable is secret, only the variable's
-// name is kept, so that a replay takes the value from the environment in which it runs.
+// WithoutSecrets returns a copy of the application that may be shown in reports and saved in files:
+// each secret is replaced by redact.Mask. If the whole value of an --env variable is secret, only the
+// variable's name is kept, so that a replay takes the value from the environment in which it runs.
 func WithoutSecrets(a *subjects.Application) *subjects.Application {
 	secrets := secretsOf(a)
 	mask := func(text string) string {
@@ -68,7 +68,8 @@ func WithoutSecrets(a *subjects.Application) *subjects.Application {
 	for _, pattern := range []*string{&shown.Work, &shown.Task, &shown.Done} {
 		if secrets.String(*pattern) != *pattern {
 			// Replace the whole pattern, because masking only a part might leave an invalid regular
-			// expression. The parentheses are the group that --task and --done must have.
+			// expression. The parentheses are there because --task and --done must have a capturing
+			// group.
 			*pattern = "(" + redact.Mask + ")"
 		}
 	}

@@ -1,6 +1,6 @@
 package replica
 
-// This file lists the environment variables by which programs usually find each kind of server.
+// This file lists the environment variables by which applications usually find each kind of server.
 // newEnvironment points the variables of the store under test at a replica's proxy, and the variables
 // of all other stores at a closed port.
 
@@ -17,14 +17,14 @@ import (
 // Kubernetes is the name of the Kubernetes backend.
 const Kubernetes = "kubernetes"
 
-// A store says how programs usually find one kind of server. Its variables and settings have the form
-// NAME=VALUE, and the values may contain placeholders such as {address}.
+// A store says how applications usually find one kind of server. Its variables and settings have the
+// form NAME=VALUE, and the values may contain placeholders such as {address}.
 type store struct {
 	// url is the template for the placeholder {url}.
 	url string
-	// variables decide which server a program reaches. They are set even if another store is under
-	// test, because an unset variable could lead to the user's own server in two ways: a loader of
-	// .env files would fill it in, or the client would default to localhost.
+	// variables decide which server an application reaches. They are set even if another store is
+	// under test, because an unset variable could lead to the user's own server. A loader of .env
+	// files might fill it in, or the client might default to localhost.
 	variables []string
 	// settings are further variables, such as a user name. They are set only if this store is under
 	// test.
@@ -32,7 +32,8 @@ type store struct {
 }
 
 // awsVariables are the variables that DynamoDB and S3 share. They have made-up keys and hide the
-// user's configuration files, so that AWS itself refuses a client that ignores the endpoint.
+// user's configuration files, so that a client which ignores the endpoint and reaches the real AWS is
+// refused there.
 var awsVariables = []string{
 	"AWS_ENDPOINT_URL={url}", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
 	"AWS_ACCESS_KEY_ID={user}", "AWS_SECRET_ACCESS_KEY={password}",
@@ -44,8 +45,8 @@ var awsVariables = []string{
 // sqlVariables are the variables that PostgreSQL and MariaDB share, such as DATABASE_URL.
 var sqlVariables = with(named("DATABASE", "DB"), "SQLALCHEMY_DATABASE_URI={url}")
 
-// named returns the variables that programs commonly derive from the names of a store. For the name
-// REDIS, they are REDIS_URL, REDIS_HOST, REDIS_PORT and so on.
+// The function "named" returns the variables that applications commonly derive from the names of a
+// store. For the name REDIS, they are REDIS_URL, REDIS_HOST, REDIS_PORT and so on.
 func named(names ...string) (variables []string) {
 	for _, name := range names {
 		for _, suffix := range []string{
@@ -57,7 +58,7 @@ func named(names ...string) (variables []string) {
 	return variables
 }
 
-// with returns a new slice with the elements of shared followed by those of more.
+// The function "with" appends the further arguments to a copy of the first, and returns that copy.
 func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
 // stores maps a kind of server to its store. The kind of a backend is its name up to the first
@@ -100,7 +101,7 @@ var stores = map[string]store{
 		url: "redis://{address}/0",
 		variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
 			// CELERY_RESULT_BACKEND is empty, because any other value would make Celery store the
-			// results of tasks, which the program may not do otherwise.
+			// results of tasks, which the application might not do otherwise.
 			"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=",
 		),
 	},
@@ -125,19 +126,19 @@ func storeOf(backendName string) store {
 }
 
 // closedAddress is an address at which nothing listens. Programs get it for every store other than
-// the one under test. Port 1 belongs to an obsolete protocol, and unlike a port that merely happens
-// to be free, it is never given to the server of another probe.
+// the one under test. Port 1 belongs to an obsolete protocol. A port that merely happens to be free
+// would not do, because it might be given to the server of another probe.
 const (
 	closedHost, closedPort = "127.0.0.1", "1"
 	closedAddress          = closedHost + ":" + closedPort
 )
 
-// kubeconfig returns the contents of a kubeconfig file with a single cluster. The cluster is at
-// address if the backend may be a Kubernetes API server, and otherwise at closedAddress.
+// kubeconfig returns the contents of a kubeconfig file with a single cluster. The cluster has the
+// given address if the backend may be a Kubernetes API server. Otherwise it has closedAddress.
 //
 // If the server uses TLS, the file refers to caFile for the root certificates, and the caller must
 // write caFile. The certificates are not included in the kubeconfig file, because some clients cannot
-// read them there, and client-go rejects a file that has both forms.
+// read them there. The file cannot have both forms either, because client-go rejects that.
 func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}

@@ -3,10 +3,11 @@ package replica
 // This file sorts the requests of replicas into work, the lock's requests, and the rest.
 //
 // A request is an attempt at work if it matches the user's pattern. It is a unit of work only if the
-// store did not refuse it, so that a program which fences its writes is not blamed for a write that
-// had no effect. Some replies are ambiguous (wire.Ambiguous): a Redis script may return 0 to refuse a
-// write, or as its ordinary result. The first run settles that for each kind of request, by seeing
-// which replies the first replica gets while nothing keeps it from working.
+// store did not refuse it, so that an application which fences its writes is not blamed for a write
+// that had no effect. Some replies are ambiguous (wire.Ambiguous): a Redis script may return 0 to
+// refuse a write, or as its ordinary result. The first run decides this for each kind of request.
+// Nothing keeps the first replica from working in that run, so the replies that it gets are taken to
+// be ordinary results.
 
 import (
 	"maps"
@@ -23,13 +24,12 @@ import (
 // These patterns define work on Kubernetes if the user gives no --work. They match the operation of a
 // request, which is a verb and a resource, as in "update pods".
 var (
-	// kubernetesWrite matches any write. A write is work unless one of the other patterns excludes
-	// it.
+	// kubernetesWrite matches any write. A write is work unless notWork or oldLock excludes it.
 	kubernetesWrite = regexp.MustCompile(`^(create|update|patch|delete) `)
 	// notWork matches the resources that a standby may write too: Leases, Events and access reviews.
 	notWork = regexp.MustCompile(`^\w+ (leases|events|\w+reviews)$`)
-	// oldLock matches the resources in which programs kept their locks before Kubernetes had Leases.
-	// A write of such a resource is not work if it names the lock.
+	// oldLock matches the resources in which applications kept their locks before Kubernetes had
+	// Leases. A write of such a resource is not work if it names the lock.
 	oldLock = regexp.MustCompile(`^\w+ (configmaps|endpoints)$`)
 )
 
@@ -50,22 +50,24 @@ type Classifier struct {
 	// pattern is the user's pattern of work. It is nil if the default definition of work on
 	// Kubernetes applies.
 	pattern *regexp.Regexp
-	// request is the part of pattern before the arrow, which can be matched before there is a reply.
-	// It is all of pattern if there is no such part that is usable by itself.
+	// request is the part of the user's pattern before the Arrow. It can be matched before a request
+	// has its reply. It is the whole pattern if there is no arrow, or if that part is invalid or
+	// matches everything.
 	request *regexp.Regexp
-	// ordinary has the kinds of requests (see kindOf) for which an ambiguous reply is an ordinary
-	// result and not a refusal, because the first replica got such a reply in the first run.
+	// The set ordinary has the kinds of requests (see kindOf) for which an ambiguous reply is an
+	// ordinary result and not a refusal. The first replica got such a reply to each of these kinds in
+	// the first run.
 	ordinary map[string]bool
-	// learns is set in the first run, in which IsWork fills in ordinary.
+	// The flag "learns" is set in the first run, and makes IsWork fill in the set ordinary.
 	learns bool
-	// applied has the kinds of requests for which the first replica has had a clear success. It is
-	// used only while learns is set.
+	// The set "applied" has the kinds of requests for which the first replica has had a clear
+	// success. It is used only while the classifier learns.
 	applied map[string]bool
 }
 
 // NewClassifier returns a classifier for the user's pattern of work, which is "" for the default on
-// Kubernetes. measured is the application's profile. If it is zero, this is the first run, and the
-// classifier learns which ambiguous replies are ordinary.
+// Kubernetes. The argument "measured" is the field Work of the application's profile. If that field
+// is zero, this is the first run, and the classifier learns which ambiguous replies are ordinary.
 func NewClassifier(pattern string, measured history.Work, secrets *redact.Redactor) (c *Classifier, err error) {
 	c = &Classifier{
 		secrets:  secrets,
@@ -96,9 +98,9 @@ func (c *Classifier) Attempts(q wire.Request) bool {
 		isLock := oldLock.MatchString(q.Op) && c.KnowsLock() && c.NamesLock(q)
 		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) && !isLock
 	}
-	// These requests are never work, because they could match the pattern by accident. A lock file is
-	// often named after the work, and a pattern for a line of output such as "begin 7" may match the
-	// BEGIN of every transaction.
+	// Connection upkeep, system calls on files and the start of a transaction are never work, because
+	// they could match the pattern by accident. A lock file is often named after the work, and a
+	// pattern for a line of output such as "begin 7" may match the BEGIN of every transaction.
 	if q.Background || q.File || transactionStart.MatchString(q.Text) {
 		return false
 	}
@@ -128,7 +130,8 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 	case q.Delivered == 0 || outcome == wire.Refused || !c.Attempts(q):
 		return false
 	case c.MatchesReply(q):
-		// The user's pattern says that this reply means success, even if it looks like a refusal.
+		// The user's pattern names this reply, as in "results -> 0". So the reply means success, even
+		// if it is ambiguous.
 		return true
 	case c.pattern != nil && !c.pattern.MatchString(q.Text):
 		// The pattern asks for a particular reply, and q got another.
@@ -143,10 +146,11 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 	return outcome == wire.Applied || c.ordinary[kind] || c.ordinary[c.secrets.String(kind)]
 }
 
-// learn updates c.ordinary with the outcome of one of the first replica's requests in the first run. An
-// ambiguous reply makes the kind ordinary. The first clear success of the kind takes that back,
-// because the earlier ambiguous replies were probably refusals from before the replica got the
-// lock. An ambiguous reply after that success makes the kind ordinary for good.
+// learn updates c.ordinary with the outcome of one of the first replica's requests in the first run.
+// An ambiguous reply makes the kind ordinary. The first clear success of the kind removes the kind
+// from c.ordinary again. The ambiguous replies before that success were probably refusals, because
+// the replica did not have the lock yet. An ambiguous reply after that success makes the kind
+// ordinary for good.
 func (c *Classifier) learn(kind string, outcome wire.Outcome) {
 	switch {
 	case outcome == wire.Ambiguous:
@@ -175,8 +179,11 @@ func WithoutNumbers(text string) string { return varying.ReplaceAllString(text, 
 
 // kindOf returns the kind of a request, which is the same for all its repetitions. The kind is the
 // operation and the word that follows it, as in "UPDATE results", where a word with a digit becomes
-// #. An operation that already has several words, such as "update pods", is a kind by itself. EVALSHA
-// counts as EVAL, because a Redis client may run the same script with either command.
+// #. An operation that already has several words, such as "update pods", is a kind by itself.
+//
+// The operation of a Redis script is the command and the script's hash, as in "EVALSHA e0e1", and so
+// has several words. In it, EVALSHA is replaced by EVAL, because a client may run the same script
+// with either command.
 func kindOf(q wire.Request) string {
 	words := strings.Fields(q.Text)
 	if strings.Contains(q.Op, " ") || len(words) < 2 {
@@ -198,8 +205,8 @@ func (c *Classifier) NamesLock(q wire.Request) bool {
 	return c.ofLock.MatchString(q.Text) || masked && c.ofLock.MatchString(c.secrets.String(q.Text))
 }
 
-// KnowsLock reports whether the lock's requests are known by a pattern. Without a pattern, every
-// request names the lock.
+// KnowsLock reports whether the lock's requests are known by a pattern. Without a pattern, NamesLock
+// returns true for every request.
 func (c *Classifier) KnowsLock() bool { return c.ofLock.String() != "" }
 
 // SetLock sets the pattern of the lock's requests, once the first run has found it.

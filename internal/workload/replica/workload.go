@@ -15,8 +15,8 @@ import (
 // Defaults is like workload.Defaults, for a workload whose subjects are applications.
 type Defaults struct{ workload.Defaults }
 
-// Prepare puts the application into the scenario, without its secrets, because a scenario is saved
-// in run folders and reports.
+// Prepare puts the application into the scenario, without its secrets, because the scenario is later
+// saved in files and reports.
 func (Defaults) Prepare(subject subjects.Subject, s *scenario.Scenario) {
 	s.Application = WithoutSecrets(subject.Application)
 }
@@ -39,7 +39,8 @@ func NewPlayer(s workload.Setting, play Play) workload.Player {
 }
 
 // A player is the workload.Player of an application. Each probe has a server and processes of its
-// own, so the probes need no lanes, and nothing outlives them.
+// own, which end with the probe. The probes thus share no resource, and all use the same
+// workload.Lane.
 type player struct {
 	workload.Player
 	limiter *Limiter
