@@ -1,24 +1,36 @@
 // Package leader probes an application in which only one replica may work at a time. That replica is
-// the leader, and the replicas that wait for its lock are standbys. The program is a service if it
-// works until it is stopped, and a job if it exits when it has done its work, as a migration does.
+// the leader, and the replicas that wait for its lock are standbys. The application is a service if
+// it works until it is stopped, and a job if it exits when it has done its work, as a migration does.
 //
-// Package replica runs the program's copies, and its comment defines the other terms: work, the lock's
-// requests, the profile, the script, and the victim, contender and observer. This package says what
-// the replicas' lines and requests mean, and when replicas start and faults begin.
+// Package replica runs the copies of the application, and restarts each copy when it exits. This
+// package interprets the replicas' lines of output and their requests, and decides when replicas
+// start and faults begin. The checker (package linearizability) judges the history afterwards.
 //
-// Begin reading at [Play], which runs one probe, and go on with steps.go.
+// A unit of work is a line of output, or a request, that matches the user's --work pattern. The
+// lock's requests are the requests that take, renew, poll or release the lock. The first run of an
+// application has no fault, and measures the profile (history.Profile) from which all later probes
+// take their timing. A set-up error says that the user's command or flags are wrong.
 //
-//	play.go     runs one probe, and completes its record
+// A probe's script is the code that starts the replicas and injects the fault. Replica 0 is the
+// victim, replica 1 the contender, and replica 2 the observer, which only some probes start. A fault
+// has an effect, such as a crash. Its trigger may make it wait for a request of some class, such as
+// the lock's requests.
+//
+// Begin reading at [Play], which runs one probe, and go on with steps.go. The following files play
+// the probes:
+//
+//	play.go     runs one probe, and completes its result
 //	probes.go   lists the probes
 //	steps.go    the scripts: when replicas start, and when faults begin and end
 //	group.go    starts a leader and its standbys, and waits for them
 //	measure.go  the first run, and the profile that is measured from it
-//	work.go     corrects the units of work, and sorts requests into classes
+//	work.go     drops false units of work, such as rolled-back writes, and classifies requests
 //	lease.go    which requests renew or release the lock
 //	exits.go    whether a replica has failed only because the lock was held
 //	turns.go    whether the replicas take turns, and so have no leader
 //
-// These files connect the package to package explore. Only they may read verdicts.
+// The remaining three files connect the package to package explore, which schedules the probes and
+// reports the findings. No other file may read the checker's verdicts.
 //
 //	workload.go  the workload.Workload
 //	plan.go      measures the application, and chooses its probes

@@ -2,10 +2,10 @@ package leader
 
 // This file explains why a replica's process has exited with an error.
 //
-// Such an exit is normally a violation if no fault came before it. But some correct programs do not
-// wait for a lock that is held, and exit with an error instead, as "flock --nonblock" does. The
-// functions here recognize these programs from their exits and their requests. The answer is stored
-// in history.Work.FailsIfHeld, and makes the checker excuse a replica that fails before it has
+// Such an exit is normally a violation if no fault came before it. But some correct applications do
+// not wait for a lock that is held, and exit with an error instead, as "flock --nonblock" does. The
+// functions here recognize these applications from their exits and their requests. The answer is
+// stored in history.Work.FailsIfHeld, and makes the checker excuse a replica that fails before it has
 // worked.
 
 import (
@@ -56,7 +56,7 @@ func lifetimes(h history.Events) (all []*lifetime) {
 // failed.
 func (l *lifetime) failed() bool { return l.exit.Phase == history.Fail }
 
-// sent reports whether q is a request of the process, which must have exited.
+// The method "sent" reports whether the process l has sent q. The process must have exited.
 func (l *lifetime) sent(q wire.Request) bool {
 	return q.Client == l.client && l.started <= int64(q.Sent) && int64(q.Sent) <= l.exit.At
 }
@@ -78,31 +78,32 @@ func workedAt(all []*lifetime, at int64) bool {
 var (
 	// sqlError matches an error of PostgreSQL or MySQL in a reply, and captures the error's code.
 	sqlError = regexp.MustCompile(`\berror (\d[0-9A-Z]{3,4})\b`)
-	// heldErrors are the codes with which PostgreSQL and MySQL turn down a request for a lock that is
-	// held: the lock is not available, or the wait for it has timed out or been canceled.
+	// heldErrors are the codes that PostgreSQL and MySQL return if another client holds the requested
+	// lock: the lock is not available, or the wait for it has timed out or been canceled.
 	heldErrors = []string{"55P03", "57014", "1205", "1317", "1969", "3024", "3572"}
-	// duplicateErrors are the codes for a duplicate key. If a program takes its lock by inserting a
-	// row, they mean that the lock is held.
+	// duplicateErrors are the codes for a duplicate key. If an application takes its lock by
+	// inserting a row, they mean that the lock is held.
 	duplicateErrors = []string{"23505", "1062"}
 )
 
 // abortedTransaction is the code that PostgreSQL returns for every statement in a transaction after
-// an earlier statement has failed. It says nothing about the cause.
+// an earlier statement has failed. The code says nothing about why that statement failed.
 const abortedTransaction = "25P02"
 
 // failedOtherwise reports whether the requests of the failed process l show a cause of its failure
-// other than a held lock. The last request that the store turned down decides. That request shows
-// another cause if it was meant as work, or if it got an SQL error that a held lock does not produce,
-// such as a deadlock. If the store turned down no request, the result is false.
+// other than a held lock. Only the last request that the store turned down is considered. That
+// request shows another cause if it was meant as work, or if it got an SQL error that a held lock
+// does not produce, such as a deadlock. If the store turned down no request, the result is false.
 func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
-		// Skip releases too, because a process that is already failing may try to unlock on its way
-		// out.
+		// Skip the requests of other processes. Also skip releases, because a process that is already
+		// failing may try to unlock before it exits.
 		if !l.sent(q) || q.Releases != (wire.Hold{}) {
 			continue
 		}
 		code := sqlError.FindStringSubmatch(q.Reply)
-		// NATS also has numeric error codes. Its operations differ from SQL's by having a dot.
+		// NATS also has numeric error codes. A NATS operation has a dot in its name, which an SQL
+		// operation does not.
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
@@ -136,7 +137,8 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 
 // wasRefusedLock reports whether the process l failed, before any work, because the store refused its
 // last request for a lock or a lease. Unlike heldOut, it does not look for a holder that ran at the
-// same time. The refusal is evidence enough, and a lease may outlast the process that took it.
+// same time. The refusal is evidence enough. Besides, the holder may have exited already and left its
+// lease behind.
 func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
@@ -146,11 +148,12 @@ func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	return false
 }
 
-// failsIfHeld reports whether the first run shows that the program exits with an error when another
-// replica holds the lock. A held lock must be able to explain every failure in the run.
+// failsIfHeld reports whether the first run shows that the application exits with an error when
+// another replica holds the lock. A held lock must be able to explain every failure in the run.
 //
-// For a job there must also be evidence that the program is not simply unable to run a second time:
-// either the store was seen to refuse the lock, or a process that started later succeeded.
+// A job might also fail merely because it cannot run a second time. So for a job, more evidence is
+// needed: the store has refused the lock, or a process that started after the failed process has
+// succeeded.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
 	var failed bool    // a process has failed while the lock was held
@@ -174,11 +177,11 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 	return failed && (confirmed || !job)
 }
 
-// failsIfHeldLater is like failsIfHeld, but for any run of a job. The first run may have missed the
-// behavior, because the second replica started too late to find the lock held, or got the lock before
-// its patience ran out. A held lock must be able to explain every failure in the run, and at least
-// one failure must clearly be due to the lock. startup is the time from the start of a process to its
-// first unit of work.
+// failsIfHeldLater is like failsIfHeld, but for any run of a job. The first run may not have shown
+// such a failure. Its second replica may have started too late to find the lock held, or may have got
+// the lock before it gave up waiting. A held lock must be able to explain every failure in the run,
+// and at least one failure must clearly be due to the lock. startup is the time from the start of a
+// process to its first unit of work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)
 	shown := false
@@ -200,15 +203,16 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 // as having lost a race between replicas that start together. The difference matters because failing
 // in such a race, for example to create a table, is a bug that must be reported.
 func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
-	// It was no race if l failed while another process was at work, and l had either started while a
-	// process was at work, or had waited long enough to see a process that worked exit.
+	// It was no race if l failed while another process was at work, and l was also late or patient.
+	// Late means that a process was already at work when l started. Patient means that a process
+	// which had worked exited while l was running.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
 	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
-	// A job whose work is short compared with its start cannot give that evidence, because a process
-	// that starts during the work is not ready before the work is over. Such a job gets the benefit
-	// of the doubt.
+	// That evidence cannot exist if a job's work is short compared with its start-up. A process that
+	// starts during the work is then not ready until the work is over. So assume that there was no
+	// race if a successful process worked for less than twice the start-up time.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
 		finished := o.firstWork > 0 && o.exit.Phase == history.OK
 		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)

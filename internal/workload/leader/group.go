@@ -1,7 +1,7 @@
 package leader
 
-// This file has the building blocks of the scripts in steps.go and measure.go that start a leader and
-// its standbys, and wait for them.
+// This file has helpers for the scripts in steps.go and measure.go. They start a leader and its
+// standbys, and wait for those replicas.
 
 import (
 	"time"
@@ -14,17 +14,17 @@ import (
 // lead starts r as the first replica, and waits until it works and so is the leader. If r does not
 // get that far, lead stops the script with the likely reason.
 func (g *group) lead(r *replica.Replica) {
-	// After this many exits without work, the program is taken to be unable to start. A single exit
-	// may be bad luck.
+	// After this many exits without work, the application is taken to be unable to start. A single
+	// exit may be bad luck.
 	const exits = 3
 	job := g.probe.Profile.Work.Job
 	limit := g.StartLimit()
 	works := func() bool {
 		s := r.Status()
 		if job {
-			// The fault must hit the job while it works, and a short job may be over after a few
-			// units, or even when its first request for work is answered. So a request that still
-			// awaits its reply is enough.
+			// The fault must hit the job while it works, and a short job may be over as soon as its
+			// first request is answered. So one unit of work is enough, and so is a request that is
+			// meant as work and still awaits its reply.
 			return s.Units > 0 || g.AttemptsWork()
 		}
 		// In the first run a job is not yet known to be a job, and may exit after fewer units.
@@ -51,8 +51,8 @@ func (g *group) lead(r *replica.Replica) {
 	}
 }
 
-// standBy starts the given replicas as standbys, and waits until they could take over: each has asked
-// for the lock, and has run for as long as the profile says that a standby needs to get ready.
+// standBy starts the given replicas as standbys, and waits until they could take over. A standby can
+// do so once it has asked for the lock, and has run for the time in the profile's Work.Ready.
 //
 // For a job, standBy does not wait, because the leader would finish its work before the fault is
 // injected. The standbys of a job therefore start at about the same time as the fault.
@@ -70,8 +70,8 @@ func (g *group) standBy(replicas ...*replica.Replica) {
 	g.Wait(timing.RestOfAttempt(g.lease))
 }
 
-// awaitReady waits until the latest process of each replica has run for as long as a standby needs to
-// be able to take over (history.Work.Ready).
+// awaitReady waits until each replica is ready to take over. A replica is ready once its latest
+// process has run for the time in the profile's Work.Ready.
 func (g *group) awaitReady(replicas ...*replica.Replica) {
 	for _, r := range replicas {
 		g.Wait(r.Status().Started + g.probe.Profile.Work.Ready.D() - g.Now())
@@ -87,8 +87,10 @@ func (g *group) awaitWork(replicas ...*replica.Replica) {
 	}
 }
 
-// takeoverLimit returns how long a standby may need to take over and do its first unit of work, or
-// the leader may need to notice a fault at its next renewal, whichever is longer.
+// takeoverLimit returns how long to wait for a takeover. It starts from the time in which a lease
+// expires, or from the interval between renewals if that is longer, because the leader may notice a
+// fault only at its next renewal. It adds the time that a replica needs to start and to do a unit of
+// work.
 func (g *group) takeoverLimit() time.Duration {
 	m := g.probe.Profile
 	return max(limits.NewTiming(m, g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()

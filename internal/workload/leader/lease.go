@@ -5,8 +5,8 @@ package leader
 // after a lease had ended.
 //
 // Some stores keep locks themselves, such as PostgreSQL's advisory locks and ZooKeeper's ephemeral
-// nodes. Such a lock is called a hold here; see wire.Hold. Any other lock is an ordinary record. A
-// Lease with a capital L is the Kubernetes object of that name.
+// nodes. Such a lock is called a native lock here, and a wire.Hold describes it. Any other lock is an
+// ordinary record in the store. A Lease with a capital L is the Kubernetes object of that name.
 
 import (
 	"cmp"
@@ -30,7 +30,7 @@ import (
 //   - a history.OpClaim without a TTL for each release;
 //   - a history.OpClaim for each other write of a Kubernetes Lease that was not refused.
 //
-// h is the history so far, in which the starts of processes and the units of work are looked up.
+// h is the history so far. It tells when each process started and worked.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
 	releases := &releaseFinder{
 		history:    h,
@@ -49,8 +49,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		if c.KnowsLock() {
 			request.TTL = q.Lease
 		}
-		// A request that is work counts too if it names the lock, because it may also renew the
-		// lease.
+		// Record every request that names the lock, even a unit of work, because that request may
+		// renew the lease too.
 		recorded := !q.Background && c.NamesLock(q)
 		if recorded {
 			events = append(events, request)
@@ -76,8 +76,9 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
 			}
-			// Mark the write as uncertain if it got no reply or gives no duration. The checker would
-			// take a successful claim without a TTL for a release.
+			// Mark the write as uncertain (history.Info) if it got no reply. Do the same if no
+			// duration is known, because the checker would take a successful claim without a TTL for
+			// a release.
 			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
@@ -104,7 +105,7 @@ func (c *classifier) leaseName(name string) string {
 	return fmt.Sprintf("%s#%d", masked, slices.Index(c.maskedLeases, name)+1)
 }
 
-// A process identifies one process of a replica, which may have had several.
+// A process identifies one of the processes that a replica has run.
 type process struct {
 	client  int   // the replica's client number
 	started int64 // when the process started, in nanoseconds since the start of the probe
@@ -123,21 +124,21 @@ func processAt(h history.Events, client int, at int64) process {
 
 // A releaseFinder finds the requests with which replicas release their lock. A leader may delete
 // other keys and take other locks as part of its work, and those must not be mistaken for the lock.
-// So a key or a hold counts as the lock only if another replica has asked for it as a standby.
+// So a key or a native lock counts as the lock only if another replica has asked for it as a standby.
 type releaseFinder struct {
 	*classifier
 	// history is the probe's history, in which the starts of processes are looked up.
 	history history.Events
-	// asks has the requests that replicas sent as standbys; see standbyRequests.
+	// The list "asks" has the requests that replicas sent as standbys; see standbyRequests.
 	asks []wire.Request
-	// held has the holds that each process has at the moment, if they count as the lock. A reentrant
-	// hold is listed as often as it was taken.
+	// The map "held" lists the native locks that each process has at the moment, but only those that
+	// a standby has asked for. A reentrant lock is listed as often as it was taken.
 	held map[process][]wire.Hold
 }
 
-// isRelease reports whether q has released the lock, either by giving up the last hold of its process
-// or by deleting the lock's record. It keeps track of the holds, so it must be called for every
-// request, in the order of the log.
+// isRelease reports whether q has released the lock, either by giving up the last native lock of its
+// process or by deleting the lock's record. It keeps track of the native locks, so it must be called
+// for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false
@@ -150,15 +151,16 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	}
 	// q is a deletion, and not work. It is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
-		// If the lock's name is unknown, any request other than work passes for one of the lock's.
-		// Then only a request that the store refused shows that the standby was after the lock.
+		// If the lock's name is unknown, any request other than work counts as one of the lock's
+		// requests, which proves little. Then only a request that the store refused shows that the
+		// standby was after the lock.
 		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
 	})
 }
 
-// updateHolds updates f.held with the hold that q takes or releases, if any. It reports whether q has
-// released the last hold of its process.
+// updateHolds updates f.held with the native lock that q takes or releases, if any. It reports
+// whether q has released the last native lock of its process.
 func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	if q.Takes == (wire.Hold{}) && q.Releases == (wire.Hold{}) {
 		return false
@@ -167,9 +169,9 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	held := f.held[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
-			// The new hold replaces an earlier hold of the same name, unless the same owner takes a
-			// reentrant lock again. If the owner differs, the earlier owner, such as a closed
-			// connection or an expired session, must have lost its hold.
+			// The new entry replaces an earlier entry with the same name, unless the same owner takes
+			// a reentrant lock again. An owner is a connection or a session. If the owner differs,
+			// the earlier owner must have lost the lock, for example because its session expired.
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
 			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
@@ -182,7 +184,7 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	switch i := slices.IndexFunc(held, matches); {
 	case i < 0:
 		return false
-	case q.Releases.Name == "": // all holds are released at once, as by pg_advisory_unlock_all
+	case q.Releases.Name == "": // all native locks are released at once, as by pg_advisory_unlock_all
 		f.held[p] = slices.DeleteFunc(held, matches)
 	default:
 		f.held[p] = slices.Delete(held, i, i+1)
@@ -190,10 +192,10 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	return len(f.held[p]) == 0
 }
 
-// isContended reports whether a replica other than client has asked, as a standby, for the hold with
-// the given name. If the name is a path, a request for any hold in the same directory counts, and so
-// does a request that mentions the path. That is because in a queue, such as a ZooKeeper or etcd
-// lock, each waiter creates a node of its own in the lock's directory.
+// isContended reports whether a standby other than the given client has asked for the native lock
+// with the given name. If the name is a path, a request for any native lock in the same directory
+// counts, and so does a request that mentions the path. That is because each waiter for a ZooKeeper
+// or etcd lock creates a node of its own in the lock's directory.
 func (f *releaseFinder) isContended(client int, name string) bool {
 	return f.standbyAsked(client, func(ask wire.Request) bool {
 		if strings.Contains(name, "/") {
@@ -203,8 +205,8 @@ func (f *releaseFinder) isContended(client int, name string) bool {
 	})
 }
 
-// standbyAsked reports whether a replica other than client has sent, as a standby, a request for
-// which the function such returns true.
+// standbyAsked reports whether a standby other than the given client has sent a request that
+// satisfies the given condition.
 func (f *releaseFinder) standbyAsked(client int, such func(wire.Request) bool) bool {
 	return slices.ContainsFunc(f.asks, func(q wire.Request) bool { return q.Client != client && such(q) })
 }
@@ -251,11 +253,12 @@ func mentions(text, name string) bool {
 }
 
 // renewalInterval returns the longest time for which a client sent none of the lock's requests while
-// it worked. began and last are the times of the client's first and last unit of work, and h has the
-// events of leaseEvents. The result is 0 if the client sent none of the lock's requests between those
-// times, and so was not seen to renew its lease.
+// it worked. The arguments began and last are the times of the client's first and last unit of work,
+// and h has the events of leaseEvents. The result is 0 if the client sent none of the lock's requests
+// between those times, and so was not seen to renew its lease.
 func renewalInterval(h history.Events, client int, began, last int64) history.Duration {
-	// The first interval counts from the last request before the work, which took the lock.
+	// The first interval counts from the request that took the lock. That is the client's last
+	// request before it began to work.
 	previous := began
 	longest := int64(0)
 	for _, e := range h {
@@ -285,13 +288,14 @@ func first(h history.Events, op history.Op, client int) history.Event {
 }
 
 // standbyTookLock reports whether the requests of a run show that a standby was granted the lock, and
-// that the first such grant came after the fault. If nobody worked after the fault, this tells a
-// standby that got the lock and did not work from a standby that never got the lock.
+// that the first such grant came after the fault. The answer matters if nobody worked after the
+// fault. It distinguishes two causes: a standby got the lock but did not work, or no standby got the
+// lock.
 func standbyTookLock(r *executor.Result) bool {
 	// A request that states a lease counts as a grant only if the lock's requests are known by a
 	// pattern. Otherwise the expiry may be that of any other key.
 	named := r.Scenario.Probe.Profile.Work.LockRequests != ""
-	ofLeader := map[string]bool{} // the names of the holds that the leader has taken
+	ofLeader := map[string]bool{} // the names of the native locks that the leader has taken
 	for _, q := range r.Requests {
 		switch {
 		case q.TookEffect() == 0:

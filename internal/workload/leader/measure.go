@@ -2,7 +2,8 @@ package leader
 
 // This file has the first run of an application with a leader. The run has no fault. It serves to
 // measure the profile, from which all later probes take their timing, and to find mistakes in the
-// user's command and flags. firstRun is the script of the run, and measure evaluates its record.
+// user's command and flags. firstRun is the script of the run, and the method measure evaluates its
+// result.
 
 import (
 	"cmp"
@@ -21,8 +22,8 @@ import (
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
-// connection or a schema, after it has first asked for the lock or worked. Later requests are taken
-// to be the ones that the replica keeps repeating.
+// connection or a schema. It counts from when the replica first asked for the lock or worked. Later
+// requests are taken to be the ones that the replica keeps repeating.
 const settleTime = time.Second
 
 // firstRun is the script of the first run. It starts the victim as the leader and the contender as a
@@ -41,8 +42,9 @@ func (g *group) firstRun() {
 	exited := func() bool { return victim.Status().Exits > 0 }
 	g.Wait(max(leastWatch, g.lease))
 
-	// Wait until both replicas have sent one of the lock's requests after settling. A standby that
-	// waits for a lock which the store keeps need not ask again, because its first request may block.
+	// Wait until both replicas have sent one of the lock's requests after settleTime. Make an
+	// exception for a standby that is waiting for a lock which the store itself keeps, such as an
+	// advisory lock. Its first request may block, so it may never ask again.
 	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
 	g.Until(longestWatch, func() bool {
 		waits := queued || contender.Status().Asked > since
@@ -50,7 +52,7 @@ func (g *group) firstRun() {
 		return !g.Driver().HasServer() || exited() || steady
 	})
 	// Check that the work goes on. The load may have run out, or --work may match only lines that the
-	// program prints when it starts.
+	// application prints when it starts.
 	for range replica.FirstUnits {
 		working := g.Progressed(victim, contender)
 		if !g.Until(replica.FirstStartLimit, func() bool { return working() || exited() }) {
@@ -59,14 +61,14 @@ func (g *group) firstRun() {
 		}
 	}
 	// If the standby has worked too, the replicas may be taking turns. Wait for the work to pass back
-	// to the first replica, so that takesTurns can recognize that.
+	// to the first replica, because takesTurns must see the work change hands twice.
 	if contender.Status().Units > 0 && !exited() {
 		g.Until(longestWatch, g.Progressed(victim))
 	}
 	if exited() {
-		// The program may be a job. Keep the first replica from restarting, and see what the second
-		// does with a free lock. Wait for two exits, because the current process of the second
-		// replica may have found the lock still held.
+		// The application may be a job. Keep the first replica from restarting, and see what the
+		// second replica does with a free lock. Wait until it works or has exited twice. One exit is
+		// not enough, because its current process may have found the lock still held.
 		g.Kill(victim)
 		before := contender.Status().Exits
 		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || contender.Status().Exits > before+1 })
@@ -77,9 +79,9 @@ func (g *group) firstRun() {
 // lock, and has not been granted: the request is still blocked, or was turned down.
 func isKeptWaiting(q wire.Request) bool { return q.Takes != wire.Hold{} && q.Outcome() != wire.Applied }
 
-// firstWork describes the work of the first process of the victim that worked. It returns the times
-// of the first and the last unit of that process, and the longest time between two consecutive units.
-// All three are 0 if the victim never worked.
+// firstWork looks at the victim's work, from its first unit until the exit of the process that did
+// that unit. It returns the times of the first and the last unit, and the longest time between two
+// consecutive units. All three are 0 if the victim never worked.
 func firstWork(h history.Events) (began, last int64, every history.Duration) {
 	for _, e := range h {
 		switch {
@@ -95,9 +97,9 @@ func firstWork(h history.Events) (began, last int64, every history.Duration) {
 	return began, last, every
 }
 
-// measure fills in g.probe.Profile from r, the record of the first run. It also removes from
-// r.History the units of work that have turned out to be requests of the lock. It returns a set-up
-// error if the run shows a mistake in the user's command or flags.
+// measure fills in g.probe.Profile from r, the result of the first run. Some requests that were
+// recorded as units of work may turn out to be the lock's requests, and it removes those from
+// r.History. It returns a set-up error if the run shows a mistake in the user's command or flags.
 func (g *group) measure(r *executor.Result) error {
 	c := g.requests
 	m := &g.probe.Profile
@@ -108,8 +110,8 @@ func (g *group) measure(r *executor.Result) error {
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
-	// The times of work are known only to within WorkSlack, so the checker could never see such short
-	// work overlap.
+	// A unit of work may be recorded up to WorkSlack late. If the work is not much longer than that,
+	// the checker could never be sure that two replicas overlapped.
 	if time.Duration(last-began) <= 2*limits.WorkSlack {
 		return g.Failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
@@ -141,8 +143,8 @@ func (g *group) measure(r *executor.Result) error {
 		// The second replica found nothing left to do, as after a migration.
 		work.Once = history.Duration(last - began)
 	case !work.Job && succeeds:
-		// Two replicas of a service have worked without a fault. Unless the set-up explains that, the
-		// checker will report it.
+		// Two replicas of a service have worked without a fault. Unless a mistake in the set-up
+		// explains that, the checker will report a violation.
 		return g.explainTwoWorkers(r)
 	}
 	return nil
@@ -155,12 +157,13 @@ func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
 	_, last, _ := firstWork(r.History)
-	// There is no pattern yet, so this keeps every request that is neither work nor the upkeep of a
-	// connection.
+	// The pattern of the lock's requests is not known yet. So IsLockRequest drops only work, and
+	// requests such as pings that maintain a connection.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
-	// polls are the standby's requests, among which the lock's should be the most frequent. That does
-	// not hold for a job: its standby exits and repeats all requests of its start, and later does the
-	// work itself. So for a job, keep only the requests for a lease during the leader's work.
+	// The list polls has the standby's requests. In a service, the most frequent of them should be
+	// the lock's requests. The standby of a job, however, exits and repeats all its start-up
+	// requests, and later does the work itself. So for a job, keep only the requests that state a
+	// lease and were sent before the leader's work ended.
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
@@ -169,9 +172,9 @@ func (g *group) measureLock(r *executor.Result) {
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Lease = g.app.TTL
 	m.Renewed = true
-	// Take the lease from the leader's last request of the lock that states one. If no pattern was
-	// found, an expiry counts as the lock's only if the standby asks for a lease with the same
-	// operation.
+	// Take the length of the lease from the leader's lock requests; the last that states a length
+	// wins. If no pattern was found, a request may set the expiry of some unrelated key. It then
+	// counts only if the standby has sent the same operation with an expiry too.
 	for _, q := range requests {
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
 		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
@@ -187,13 +190,14 @@ func (g *group) measureLock(r *executor.Result) {
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
 // lockPattern returns a regular expression that matches the lock's requests, with any secret masked.
-// requests are the requests of both replicas other than work, and polls are those of the standby. The
-// result is "" if no pattern is found, and then every request other than work counts as the lock's.
+// The first argument has all requests of both replicas except work. The second has the standby's
+// share of them. The result is "" if no pattern is found, and then every request other than work
+// counts as the lock's.
 //
-// If the program uses Kubernetes Leases, or if an SQL lock function keeps the standby waiting, the
-// lock's requests are the requests for those. Otherwise they are the requests that contain the lock's
-// name. The name is taken to be the word that the standby sends most often, among the words that the
-// leader sends too.
+// If the application writes Kubernetes Leases, the pattern matches the requests on Leases. If an SQL
+// lock function keeps the standby waiting, the pattern matches the calls of all such functions.
+// Otherwise it matches the requests that contain the lock's name. The name is taken to be the word
+// that the standby sends most often, among the words that the leader sends too.
 func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	switch {
 	case len(requests) > 0 && requests[0].File:
@@ -240,8 +244,7 @@ var (
 	// row, which rules out numbers and the upper-case keywords of SQL and Redis.
 	isName = regexp.MustCompile(`[a-z]{2}`)
 	// remark matches the note in parentheses that the log may put after a request's operation, such
-	// as the request's size or the commands of its Redis script. The note is not a part of the
-	// request.
+	// as the request's size or the commands of a Redis script. The note is not a part of the request.
 	remark = regexp.MustCompile(`^ \([^)]*\)`)
 	// holder matches the identity of the holder in the logged write of a Kubernetes Lease.
 	holder = regexp.MustCompile(`holder=\S+`)
@@ -249,13 +252,14 @@ var (
 
 // explainTwoWorkers is called if both replicas of a service have worked in the first run. It returns
 // a set-up error if one of two common mistakes explains that: the replicas use the same identity, so
-// that each takes the lock for its own, or --work also matches something that a standby does.
+// that each believes that the lock is its own; or --work also matches something that a standby does.
 // Otherwise it returns nil.
 func (g *group) explainTwoWorkers(r *executor.Result) error {
 	contender := g.Replicas()[script.Contender]
 	host, _ := os.Hostname() // after an error, host is "" and is not searched for
-	// Find the identity of each replica: the holder that it writes to a Lease, or else the host's
-	// name if that occurs in its requests.
+	// Find the identity of each replica. It is the holder that the replica writes to a Kubernetes
+	// Lease. If there is none, it is the host's name, provided that the replica's requests contain
+	// that name.
 	identities := [2]string{}
 	for _, q := range r.Requests {
 		if q.Background || g.requests.Attempts(q) {

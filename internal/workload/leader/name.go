@@ -18,13 +18,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The triggers that only an application with a leader has.
+// These values of workload.Trigger occur only in an application with a leader. Such a trigger is the
+// kind of fault that a mechanism blames.
 const (
-	// paused means that a replica was paused. It is not workload.LateCall, because a replica that is
-	// slow to stop after a pause may well stop in time while it runs.
+	// The trigger "paused" means that a replica was paused. It is kept apart from workload.LateCall,
+	// which also covers delayed requests. A replica that works for too long after a pause may well
+	// stop in time if only its requests are delayed.
 	paused workload.Trigger = "paused"
-	// orphaned means that only the main process of a replica was killed, and its children live on. It
-	// is not workload.InterruptedCall, because a container rules this out.
+	// The trigger "orphaned" means that only the main process of a replica was killed, and its
+	// children live on. It is kept apart from workload.InterruptedCall, which covers a crash. A user
+	// may accept such a finding, because a container kills the children too.
 	orphaned workload.Trigger = "orphaned"
 )
 
@@ -35,7 +38,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		return m
 	}
 	p := *r.Scenario.Probe
-	// If the measurement has seen no takeover, every fault leaves nobody working.
+	// If no standby took over when the crash of the leader was measured, then no particular fault is
+	// to blame when nobody works.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
@@ -49,15 +53,16 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	case faultinfo.Impact(f) == faulttable.Pauses:
 		m.Trigger = paused
 	case f.Target == fault.Store:
-		// A fault of the server hits the leader too, and mostly shows what a partition of the leader does.
+		// A fault of the server hits the leader too, and mostly has the same symptoms as a partition
+		// of the leader. So blame the step Leader.
 		m.Call = Leader
 	}
 	return m
 }
 
-// Grouping takes two bugs for the same if they are blamed on the same step. But a finding about
-// orphans takes no other bug, because its advice is to accept the finding, which would be wrong for
-// the other bug.
+// Grouping says when the report lists a bug under a simpler finding: when both are blamed on the same
+// step. A finding with the trigger "orphaned" is an exception. Its advice is that the finding may be
+// accepted, so a bug that is blamed on another kind of fault is not listed under it.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
@@ -67,8 +72,8 @@ func (Workload) Grouping() workload.Grouping {
 	}}
 }
 
-// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do
-// about it.
+// Describe returns the title of a finding, and advice on what to do about it. The finding is
+// represented by the symptom s of the run r.
 func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	p := *r.Scenario.Probe
 	cause := causeOf(p)
@@ -147,7 +152,8 @@ func causeOf(p script.Probe) string {
 }
 
 // ledAtFault reports whether the process that shows the symptom s had worked before the first fault.
-// If it had not, it never was the leader, and advice on when to stop would miss the point.
+// A process that had not worked was not the leader, so advice on when a leader must stop working
+// would not help.
 func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
 	disturbed := false
 	for _, e := range h {

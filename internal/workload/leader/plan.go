@@ -44,8 +44,9 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 // crashes, and adds the time of the takeover to m.
 //
 // If no standby takes over, the standby may not have been ready yet. It may first have to copy the
-// leader's state, for example. Unless strict is set, there is then a second run in which the standby
-// has much more time before the crash. If that helps, it gets that time in all probes.
+// leader's state, for example. Unless the argument strict is true, MeasureCrash then makes a second
+// run, in which the standby has much more time before the crash. If the standby takes over in that
+// run, all probes give it the longer time.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -95,16 +96,16 @@ func crashLeader(
 	return crash, takeover, err
 }
 
-// measureTakeover returns the time from the victim's last request, with which its last lease began,
-// until another replica made progress. If the victim sent no request, the time counts from its
-// crash. The result is 0 if no other replica made progress. crashed is false if the victim had
-// ceased to lead before it was killed.
+// measureTakeover returns the time from the victim's last request until another replica made
+// progress. That request is taken to be the victim's last renewal of its lease. If the victim sent no
+// request, the time counts from its crash. The result is 0 if no other replica made progress. The
+// second result is false if the victim had ceased to lead before it was killed.
 func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
 	advances := worklog.Progress(work)
 	for _, e := range h {
 		victim := e.Client == script.Victim
-		advanced := advances(e) // advances keeps state, so it must see every event
+		advanced := advances(e) // the function keeps state, so it must see every event
 		switch {
 		case victim && e.Op == history.OpRequest:
 			renewed = e.At
@@ -121,13 +122,14 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 	return 0, crashed
 }
 
-// planFaults plans the probes that have a fault, and lists the requests of each step for the
-// summary.
+// planFaults plans the probes that have a fault, and lists the operations of each step's requests for
+// the summary that the user sees.
 func (e *planner) planFaults() {
 	calm := e.Calm
 	starting, leading, waiting := splitRequests(calm)
 	work := e.Profile.Work
-	// A job is over soon, so the requests during its work are probed one by one, like those of its start.
+	// A job sends only a few requests before it exits. So each request during its work gets probes of
+	// its own, as each request of its start does.
 	if work.Job {
 		starting = append(starting, leading...)
 	}
@@ -155,18 +157,20 @@ func (e *planner) planFaults() {
 }
 
 const (
-	// maxStartSites is the number of requests of a start or a takeover at which faults are injected.
+	// maxStartSites limits how many requests get probes of their own, among those that a replica
+	// sends when it starts or takes over.
 	maxStartSites = 16
-	// maxRepeats is how many of those requests may have the same operation. The second may differ from
-	// the first, but later ones are most likely polls.
+	// maxRepeats is how many of those requests may have the same operation. The second request with
+	// an operation may serve another purpose than the first, but later requests are most likely
+	// polls.
 	maxRepeats = 2
 )
 
-// startSites chooses the requests of a start or a takeover at which faults are injected, and returns
-// a trigger for each.
+// startSites is given the requests that a replica sends when it starts or takes over. It chooses the
+// requests at which to inject faults, and returns a trigger for each.
 func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 	seen := map[string]int{}  // the number of requests with each operation so far
-	texts := map[string]int{} // and with each text
+	texts := map[string]int{} // the number of requests with each text so far
 	for _, q := range requests {
 		seen[q.Op]++
 		if len(sites) == maxStartSites {
@@ -174,8 +178,8 @@ func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 			break
 		}
 		texts[q.Text]++
-		// A new file call is probed however often its operation has occurred, because all files have
-		// the same few operations.
+		// A system call on a file is probed if its text is new, however often its operation has
+		// occurred. The same few operations, such as open, are used on all files.
 		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1
 		if q.Answered > 0 && novel {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
@@ -188,7 +192,8 @@ func hasOp(requests []wire.Request, op string) bool {
 	return slices.ContainsFunc(requests, func(q wire.Request) bool { return q.Op == op })
 }
 
-// takeoverRequests returns the distinct requests of the contender between the leader's crash and its own first work.
+// takeoverRequests returns the distinct requests that the contender sent after the leader's crash,
+// and before the contender's first unit of work.
 func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 	works := slices.IndexFunc(crash.History, func(e history.Event) bool {
 		return e.Op == history.OpWork && e.Client == script.Contender
@@ -207,11 +212,12 @@ func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 	return requests
 }
 
-// splitRequests sorts the requests of a run without faults. starting and leading are those of the
-// victim's first process, before and after its first unit of work. waiting are those of the other
-// replicas.
+// splitRequests sorts the requests of a run without faults. The first two results have the requests
+// of the victim's first process, before and after its first unit of work. The third result has the
+// requests of the other replicas.
 func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
-	// first returns the time of the victim's first event of a kind, or the end of the run.
+	// The function "first" returns the time of the victim's first event of a kind, or the end of the
+	// run.
 	first := func(op history.Op) time.Duration {
 		i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim })
 		if i >= 0 {
@@ -235,7 +241,8 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 }
 
 // noteLease tells the user if the checker cannot know when the leader's lease ends, and so cannot
-// find work after that end. It also says if the lease that the requests state overrules --ttl.
+// find work after that end. It also tells the user if the requests state a lease that differs from
+// --ttl, and so is used instead.
 func (e *planner) noteLease(calm *executor.Result) {
 	const what = "work after the end of the lease"
 	m := e.Profile
@@ -259,8 +266,8 @@ func (e *planner) noteLease(calm *executor.Result) {
 	}
 }
 
-// statesEveryLease reports whether the victim's last request before each unit of its work states the
-// length of a lease.
+// statesEveryLease reports whether each unit of the victim's work has a known lease. That is so if
+// the victim's last request before the unit states the length of a lease.
 func statesEveryLease(h history.Events) bool {
 	stated := false
 	for _, e := range h {

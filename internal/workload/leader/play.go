@@ -1,7 +1,7 @@
 package leader
 
-// This file runs one probe. It tells package replica what the lines and requests of an application
-// with a leader mean, and completes the record.
+// This file runs one probe. It tells package replica how to interpret the replicas' lines of output
+// and their requests, and completes the result.
 
 import (
 	"context"
@@ -20,8 +20,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
-// Play runs the probe s.Probe of the application app on a new server, and returns the record of the
-// run, which the caller must still check. replica.Group.Play describes the use of l and the errors.
+// Play runs the probe s.Probe of the application app on a new server, and returns the result, which
+// the caller must still pass to the checker. replica.Group.Play describes the use of l and the
+// errors.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire, and
 // executor.ProbeNoTakeover if no standby took over from a leader that the fault stopped. Otherwise
@@ -68,10 +69,10 @@ type group struct {
 	app *subjects.Application
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
-	// lease is the length of the program's lease, or a substitute if the length is unknown; see
+	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// requests decides which requests are work, and which are the lock's.
+	// The classifier in the field requests decides which requests are work, and which are the lock's.
 	requests *classifier
 }
 
@@ -118,8 +119,8 @@ func (g *group) lineOp(_ *replica.Replica, line string) (op history.Op, record b
 }
 
 // noteRequest records q if it is a unit of work, and dates the unit from when q was sent. It always
-// returns true: a unit need not wait for its transaction to commit, because withoutFalseWork removes
-// the unit after a rollback.
+// returns true, which tells package replica not to pass q again. There is no need to wait until the
+// transaction of q commits, because withoutFalseWork removes the unit after a rollback.
 func (g *group) noteRequest(q wire.Request) bool {
 	if g.requests.IsWork(q) {
 		g.Replicas()[q.Client].Note(history.Event{
@@ -133,15 +134,16 @@ func (g *group) noteRequest(q wire.Request) bool {
 }
 
 // addLeases completes the history of an application with a leader, now that the outcomes of all
-// requests are known. It corrects the units of work, and adds the events of the leases. In the first
-// run it also measures the profile. It returns a set-up error if the replicas turn out to have no
-// leader, or if the measurement shows a mistake in the set-up.
+// requests are known. It removes the units of work that were rolled back or were really the lock's
+// requests. It adds events for the grants, renewals and releases of leases. In the first run it also
+// measures the profile. It returns a set-up error if the replicas turn out to have no leader, or if
+// the measurement shows a mistake in the set-up.
 func (g *group) addLeases(r *executor.Result) error {
 	c := g.requests
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	// If the host has stalled for long, leases may have expired, and the work may have changed hands
 	// for that reason. Such a run is no evidence that the replicas take turns. The first run is
-	// examined even then, because all later probes depend on it.
+	// examined in spite of stalls, because all later probes depend on it.
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
 	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
 	filled := steady && g.probe.HasFault() && fillsIn(*g.Params(), r.History)
@@ -162,7 +164,8 @@ func (g *group) addLeases(r *executor.Result) error {
 	return nil
 }
 
-// assess marks r if the run could not show an overlap, or lacks the takeover that the probe aims at.
+// assess notes in r if the probe did not test what it was meant to. Either stalls of the host may
+// have hidden an overlap, or no standby took over although the fault stopped the leader.
 func (g *group) assess(r *executor.Result) {
 	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }
 	switch {

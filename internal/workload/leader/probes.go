@@ -15,9 +15,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
-// The steps at which a fault can begin, for an application with a leader. They are the values of
-// script.Point.Step, and the first part of a probe's name, as in "leader/0/partition". A fault of the
-// server has the step replica.Server.
+// These are the steps at which a fault can begin. They are the values of script.Point.Step, and the
+// first part of a probe's name, as in "leader/0/partition". A fault of the server has the step
+// replica.Server.
 const (
 	// Starting means that the fault hits the victim while it starts and takes a free lock.
 	Starting = "starting"
@@ -35,9 +35,10 @@ const (
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
 // Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
-// Standby and replica.Server. They cover every effect that can be injected with a real server, at every
-// target and with every trigger that suits the effect. work is the application's profile, and lease
-// is the length of its lease. Probes with simpler faults come first.
+// Standby and replica.Server. They cover every effect that can be injected with a real server, in
+// each of these steps and with each trigger that suits the effect. The argument work is the field
+// Work of the application's profile, and lease is the length of its lease. Probes with simpler faults
+// come first.
 func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	// These three effects go first, because their findings are the easiest to understand.
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
@@ -47,7 +48,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case live.Lacks(nil).Check(f) != nil:
-			// The effect cannot be injected with a real server, even if the run lacks nothing.
+			// Only the simulator can inject this fault. The empty live.Lacks stands for a real
+			// backend with every facility, such as a proxy and a server that can be restarted.
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)
@@ -62,8 +64,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 }
 
 // probesOf returns the probes of the fault f in one step: one probe for each trigger and reaction
-// that suits f. sends says which classes of requests the target keeps sending in that step, because a
-// fault at any other class would never fire.
+// that suits f. The argument "sends" has the classes of requests that the victim keeps sending in
+// that step. Other classes get no probes, because a fault that waits for them would never fire.
 func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
 	add := func(index int, t fault.Trigger, r script.Reaction) {
 		f.Trigger = t
@@ -82,8 +84,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	if info.Impact == faulttable.Pauses {
 		add(0, fault.Trigger{}, replica.Terminated)
 	}
-	// Add the probes in which the fault hits requests. AllRequests differs from the other two classes
-	// only if the target sends both.
+	// Add the probes in which the fault hits requests. AllRequests gets probes only if the victim
+	// sends both LockRequests and WorkRequests. Otherwise it would select the same requests as one of
+	// those classes.
 	sent := map[fault.Class]bool{
 		fault.LockRequests: sends.Lock,
 		fault.WorkRequests: sends.Work,
@@ -96,21 +99,22 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 			add(classIndex[class], fault.Trigger{Class: class, Every: true}, script.Stays)
 		case info.Moments != nil && class != fault.AllRequests:
 			// An effect on the whole replica, such as a crash, begins when the server has applied the
-			// next request of the class. AllRequests would add nothing, because the next request of
-			// all is also the next request of one of the other two classes.
+			// next request of the class. AllRequests would add nothing, because the very next request
+			// belongs to LockRequests or WorkRequests, and so is probed already.
 			add(classIndex[class], fault.Trigger{Class: class, Moment: fault.Applied, Nth: 1}, script.Stays)
 		}
 	}
 	return probes
 }
 
-// StartProbes returns the probes of the step Starting. requests has a trigger for each of the lock's
-// requests that a replica sends when it starts.
+// StartProbes returns the probes of the step Starting. The argument has a trigger for each of the
+// lock's requests that a replica sends when it starts.
 //
 // In one probe, the victim is cut off from the server from the beginning. Each of the requests then
 // gets three probes: the request is delayed while the contender tries to take the lock, the
 // connection is reset before the reply, or the victim crashes once the request has been applied. If
-// the program is a job, a fourth probe delays the request until the contender has done a whole run.
+// the application is a job, a fourth probe delays the request until the contender has done the whole
+// job and exited.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
@@ -131,7 +135,7 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	return probes
 }
 
-// TakeoverProbes returns the probes of the step Takeover. requests has a trigger for each request
+// TakeoverProbes returns the probes of the step Takeover. The argument has a trigger for each request
 // with which a replica takes over the expired lock of a dead leader. Each probe delays one of these
 // requests while the contender tries to take the lock, to show whether the takeover is atomic.
 func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {

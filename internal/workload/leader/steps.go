@@ -1,7 +1,7 @@
 package leader
 
 // This file has the scripts of an application with a leader: when the replicas start, and when the
-// fault begins and ends. A script only provokes the program and waits long enough for any harm to
+// fault begins and ends. A script only provokes the application and waits long enough for any harm to
 // show. The checker judges the history afterwards. probes.go defines the steps, such as Leader.
 
 import (
@@ -15,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// steps plays the script of any probe of an application with a leader, except for the first run.
+// The method steps plays the script of any probe of an application with a leader, except for the
+// first run.
 func (g *group) steps() {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	switch {
@@ -59,12 +60,12 @@ func (g *group) steps() {
 	}
 }
 
-// lineUp starts leader and waits until it works. It then starts standby, waits until that replica
-// could take over, and returns the standbys.
+// lineUp starts its first argument as the leader, and waits until that replica works. It then starts
+// the second as a standby, waits until that replica could take over, and returns the standbys.
 //
 // If the victim is going to shut down or crash while another replica leads, the observer is started
-// as a second standby. The victim might wrongly release the other replica's lock as it ends, and that
-// shows only if a third replica is there to take the lock.
+// as a second standby. The victim might wrongly release the leader's lock as it ends. That bug shows
+// only if a third replica is there to take the lock.
 func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	standbys := []*replica.Replica{standby}
 	endsStandby := g.probe.Point.Step == Standby && faultinfo.Impact(g.probe.Fault) == faulttable.Kills
@@ -77,13 +78,13 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 }
 
 // watch keeps the replicas running after a fault has ended, for long enough that any harm shows in
-// the history. hit has the replicas that the fault has hit.
+// the history. The arguments are the replicas that the fault has hit.
 func (g *group) watch(hit ...*replica.Replica) {
 	since := g.Now()
 	m := g.probe.Profile
 	// A replica that was hit may back off for a long time, and do harm only when it returns. So wait
-	// until each has worked or asked for the lock again, for as long as the checker lets a replica
-	// take to recover.
+	// until each such replica has worked or asked for the lock again. Give up after the time that the
+	// checker allows for a recovery.
 	away := func(r *replica.Replica) bool {
 		s := r.Status()
 		return max(s.Asked, s.Progress) < since
@@ -111,8 +112,9 @@ func (g *group) replace(leader *replica.Replica, standbys ...*replica.Replica) {
 }
 
 // awaitMoment waits for the moment at which to inject the fault. Unless the victim is a standby, that
-// is shortly after the victim's next renewal, because the leader then has the longest to go until
-// another renewal can make it notice the fault. A seed other than 0 adds a part of a lease.
+// is shortly after the victim's next renewal, which is the worst case. A leader may notice a fault
+// only when a renewal fails, and the following renewal is then furthest away. A seed other than 0
+// delays the moment by a fraction of a lease.
 func (g *group) awaitMoment() {
 	if g.probe.Point.Step != Standby {
 		since := g.Now()
@@ -130,12 +132,12 @@ func (g *group) lostLead(victim *replica.Replica, standbys []*replica.Replica) b
 	return g.probe.Point.Step == Leader && !g.probe.Profile.Work.Job && slices.ContainsFunc(standbys, succeeded)
 }
 
-// disturb injects the probe's fault while the replicas are running. It keeps the fault up until one
+// disturb injects the probe's fault while the replicas are running. It lets the fault last until one
 // of the standbys has worked for a while, or has had the time to take over. It then ends the fault,
 // and restarts the victim if it is down.
 //
 // If the victim has exited or lost the lead before the fault, disturb injects nothing, and the probe
-// counts as not reached.
+// gets the status executor.ProbeNotReached.
 func (g *group) disturb(standbys []*replica.Replica) {
 	victim := g.Replicas()[script.Victim]
 	f := g.probe.Fault
@@ -149,14 +151,16 @@ func (g *group) disturb(standbys []*replica.Replica) {
 		return
 	}
 	// Keep the victim from being restarted while the fault lasts. If the fault waits for a request,
-	// the victim must run until then, and its Crash method prevents the restart.
+	// the victim must keep running until that request. In that case replica.Replica.Crash prevents
+	// the restart when the fault fires.
 	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
 	end := g.Arm(f)
 	defer g.Restart(victim)
 	defer end()
-	// End this fault at once, so that it does not excuse what the surviving children go on to do.
+	// KillMain kills only the main process, and leaves its children running. End the fault at once,
+	// because the checker would excuse what the children do while a fault lasts.
 	if f.Effect == fault.KillMain {
 		end()
 	}
@@ -165,7 +169,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	case !g.Until(g.WorkLimit()+g.probe.Profile.RenewEvery.D(), g.Fired):
 		// The fault has not fired.
 	case replica.BreaksConnections(f) && g.probe.Reaction != script.Long:
-		// This is the brief variant of the fault, which ends well before the lease does.
+		// This probe has the brief form of the fault, which ends well before the lease does.
 		g.Wait(timing.BriefFault(g.lease))
 	case f.Effect == fault.Crash && g.probe.Point.Step == Leader:
 		// The leader is dead, so a standby must take over.
@@ -188,7 +192,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 }
 
 // disturbStart plays the steps Starting and Takeover. It injects the probe's fault before the victim
-// starts, and lets the contender go for the lock once the fault has had its effect. It then ends the
+// starts, and lets the contender ask for the lock once the fault has had its effect. It then ends the
 // fault, and restarts the victim if it is down.
 func (g *group) disturbStart(victim, contender *replica.Replica) {
 	measured := g.probe.Profile.Work
@@ -198,9 +202,9 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// hit reports whether the fault has fired, or is no longer expected to because the victim's start
-	// is over. The start of a job lasts until it exits, since all its requests are probed in this
-	// step.
+	// The function "hit" reports whether the fault has fired, or can no longer be expected to fire
+	// because the victim has finished starting. A job counts as starting until it exits, because all
+	// its requests are probed in the step Starting.
 	hit := func() bool {
 		leads := worked() && !measured.Job
 		return g.Fired() || victim.Status().Exits > 0 || leads
@@ -208,12 +212,13 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	switch {
 	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves:
 		// Start the contender now, but hold back its requests until the victim's request is delayed.
-		// The contender then gets only one attempt, because the victim may have a lease already, and
-		// a longer delay would let that lease expire.
+		// The contender then gets time for only one attempt to take the lock. The victim may have a
+		// lease already, and a longer delay would let that lease expire.
 		g.StartHeld(hit, contender)
 		g.awaitAttempt(contender)
-		// If the contender works, the victim has no lease, and the delay can safely go on. Let the
-		// contender finish its run and make progress in the next.
+		// If the contender works, the victim has no lease, and the delay can safely go on. Wait until
+		// the contender's process has finished the job and exited, and until its next process has
+		// made progress.
 		if g.probe.Reaction.ContenderLeaves() && contender.Status().Units > 0 {
 			g.Until(g.WorkLimit(), func() bool { return contender.Status().Exits > 0 })
 			g.Until(g.WorkLimit(), g.Progressed(contender))
@@ -247,15 +252,17 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 // awaitAttempt waits until r works, or has had the time for one attempt to get the lock.
 func (g *group) awaitAttempt(r *replica.Replica) {
 	works := g.Progressed(r)
-	seen := map[string]bool{} // the kinds of file calls that r has made
+	seen := map[string]bool{} // the operations of r's system calls on files
 	if !g.Driver().TracesFiles() {
 		// Unlike g.Until, Driver.Until does not wait longer if the host stalls, because the victim's
-		// lease runs on meanwhile. The inner call only scans the requests and tests the condition.
+		// lease runs on meanwhile. The inner call of g.Until does not wait. It only reads the new
+		// requests, and tests whether r works.
 		g.Driver().Until(timing.Attempt(g.lease), func() bool { return g.Until(0, works) })
 		return
 	}
-	// With a lock in files, the program may be a shell script that starts a process for each file
-	// call, which is slow. So the wait begins anew whenever r makes a new kind of call.
+	// With a lock in files, the application may be a shell script that starts a process for each
+	// system call on a file, which is slow. So the wait begins anew whenever r makes a new kind of
+	// call.
 	advances := func() bool {
 		known := len(seen)
 		for _, q := range g.Driver().Requests(r.Index(), 0) {

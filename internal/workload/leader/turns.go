@@ -1,8 +1,9 @@
 package leader
 
-// This file recognizes an application that was given with --work, but has no leader. The replicas of
-// a scheduler or a queue take turns: each piece of work goes to whichever replica comes first. The
-// checker would report that as two leaders, so the user is told to use --task instead.
+// This file recognizes an application that has no leader, although the user has described it with
+// --work. The replicas of a scheduler or a queue take turns: each piece of work goes to whichever
+// replica comes first. The checker would report that as two leaders, so the user is told to use
+// --task instead.
 
 import (
 	"errors"
@@ -31,7 +32,7 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 		h = h[:i]
 	}
 	units := slices.DeleteFunc(slices.Clone(h), func(e history.Event) bool { return e.Op != history.OpWork })
-	// A turn is a series of consecutive units of work by the same replica.
+	// In this function, a turn is a series of consecutive units of work by the same replica.
 	var turns []int // the indexes of the units at which the work passes to another replica
 	var gaps int64  // the sum of the times between consecutive units of the same turn
 	for i := 1; i < len(units); i++ {
@@ -46,8 +47,8 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 	}
 	opening := kindOfWork(units[0])                   // the kind of unit with which a piece of work begins
 	usualGap := gaps / int64(len(units)-1-len(turns)) // the mean time between two units of a turn
-	// intrudes reports whether the turn that begins with units[i] overlaps the previous replica's
-	// work.
+	// The function "intrudes" reports whether the turn that begins with units[i] overlaps the
+	// previous replica's work.
 	intrudes := func(i int) bool {
 		former, unit := units[i-1], units[i]
 		switch last := lastAnswered(requests, former.Client, unit.Time()); {
@@ -59,9 +60,9 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 			// its turn was over.
 			return false
 		case kindOfWork(units[1]) != opening:
-			// A piece of work has different units, such as "begin" and "end". A turn that does not
-			// start with the opening unit continues a piece during which the other replica has
-			// worked.
+			// A piece of work has different units, such as "begin" and "end". If the new replica's
+			// turn starts with "end", for example, that replica began the piece earlier. The previous
+			// replica has then worked in the middle of that piece, which is an overlap.
 			return kindOfWork(unit) != opening
 		}
 		// All units are alike. If the previous replica has given way, it has skipped a unit. If its
@@ -72,20 +73,20 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 	return !slices.ContainsFunc(turns, intrudes)
 }
 
-// fillsIn reports whether another replica has done just the units of work that the victim skipped, in
-// a gap too short for a takeover. That is another sign of replicas that take turns. One replica may
-// win every task, so that takesTurns sees nothing, until a fault holds that replica up. The checker
-// would then take the other replica's work for an overlap.
+// fillsIn reports whether the victim skipped some units of work, and another replica worked only in
+// the gap. Only a gap that is too short for a takeover counts. Filling such a gap is another sign of
+// replicas that take turns. One replica may win every task, so that takesTurns sees nothing, until a
+// fault delays that replica. The checker would then take the other replica's work for an overlap.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	// A real leader works several times in a lease, so a program that works that often is taken to
-	// have a leader.
+	// A real leader works several times in a lease, so an application that works that often is taken
+	// to have a leader.
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
 	// Look at each gap between two consecutive units of one replica in which another replica has
-	// worked. A work interval ends at a gap that is long enough for a takeover, so such gaps are left
-	// out.
+	// worked. Gaps that are long enough for a takeover are not visited, because WorkIntervals starts
+	// a new interval after each of them.
 	for _, w := range limits.WorkIntervals(&p, h) {
 		for i := 1; i < len(w.Units); i++ {
 			from, to := w.Units[i-1], w.Units[i]

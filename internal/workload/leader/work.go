@@ -1,6 +1,8 @@
 package leader
 
-// This file has the uses of the classifier of requests that only an application with a leader has.
+// This file extends replica.Classifier for an application with a leader. It corrects the recorded
+// units of work once the outcomes of their requests are known, and sorts requests into the classes at
+// which faults are aimed.
 
 import (
 	"slices"
@@ -23,11 +25,11 @@ type classifier struct {
 	maskedLeases []string
 }
 
-// withoutFalseWork removes from h the units of work that have turned out not to be work since
-// noteRequest recorded them: their request was rolled back, or has been recognized as one of the
-// lock's. It modifies h, and returns the shortened history.
+// withoutFalseWork removes from h the units of work that noteRequest should not have recorded. The
+// request of such a unit has since been rolled back, or recognized as one of the lock's requests. It
+// modifies h, and returns the shortened history.
 func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {
-	// A unit of work is matched with its request by the client and the time of sending.
+	// A unit of work belongs to the request that the same client sent at the same time.
 	wrong := map[history.Event]bool{}
 	for _, q := range requests {
 		if q.Outcome() == wire.Refused || c.IsLockRequest(q) {
@@ -53,9 +55,9 @@ func (c *classifier) addDelays(h history.Events, requests []wire.Request) {
 	}
 }
 
-// classOf returns the class by which a fault selects q. Every request that is not the lock's is in
-// fault.WorkRequests, even if it is no unit of work, because a request such as a read still serves
-// the work.
+// classOf returns the class of q, which decides whether a fault that is aimed at one class hits q.
+// Every request that is not the lock's is in fault.WorkRequests, even if it is no unit of work,
+// because a request such as a read still serves the work.
 func (c *classifier) classOf(q wire.Request) fault.Class {
 	if c.IsLockRequest(q) {
 		return fault.LockRequests
@@ -63,8 +65,8 @@ func (c *classifier) classOf(q wire.Request) fault.Class {
 	return fault.WorkRequests
 }
 
-// traffic reports which classes of requests a client has sent between the times from and to. It
-// ignores requests that only maintain a connection.
+// traffic reports which classes of requests a client has sent in the given period. It ignores
+// requests that only maintain a connection.
 func (c *classifier) traffic(requests []wire.Request, client int, from, to time.Duration) history.Traffic {
 	sent := map[fault.Class]bool{}
 	for _, q := range requests {

@@ -20,13 +20,14 @@ type Workload struct{ replica.Defaults }
 // Kind returns the kind of the runs of an application with a leader.
 func (Workload) Kind() history.Kind { return history.KindLeader }
 
-// Takes reports whether the subject is an application for which the user has not given --task.
+// Takes reports whether this workload can probe the subject. That is so for an application for which
+// the user has not given --task.
 func (Workload) Takes(subject subjects.Subject) bool {
 	return subject.Application != nil && subject.Application.Task == ""
 }
 
-// NewPlayer returns a player that calls Play, and tells package explore to end the run if the
-// replicas turn out to have no leader.
+// NewPlayer returns a player that calls Play. If the replicas turn out to have no leader, the player
+// returns an error that wraps workload.ErrWrongKind. Package explore then plays no further probes.
 func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
 		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
