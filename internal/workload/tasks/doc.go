@@ -1,15 +1,23 @@
-// Package tasks probes an application in which all replicas work, and each task must run once, such as
-// the workers of a queue or a scheduler.
+// Package tasks probes an application such as the workers of a queue or a scheduler. All of its
+// replicas work, and each task must run once.
 //
-// The patterns --task and --done match the line or request with which a task begins and ends, and
-// capture the task's ID. The claim is the requests with which a replica takes a task, and the
-// acknowledgment is the requests with which it reports that the task is done. A run of a task is one
-// attempt at the task. The victim is the replica that the fault hits, and may be any of the three.
+// The patterns --task and --done match the line of output or the request with which a task begins and
+// ends, and capture the task's ID. The claim is the requests with which a replica takes a task, and
+// the acknowledgment is the requests with which it reports that the task is done. A task run
+// (worklog.TaskRun) is one attempt at a task, whereas a run is one execution of a probe. The victim
+// is the replica that the fault hits, and may be any of the three.
 //
-// Package replica runs the program's copies, and its comment defines the other terms: the load, the
-// profile, the script and the reaction.
+// Package replica runs the copies of the application, and restarts each copy when it exits. It also
+// runs the load, which is the user's --load command that submits tasks. The checker (package
+// linearizability) judges the history afterwards.
 //
-// Begin reading at [Play], which runs one probe, and go on with steps.go.
+// The first run of an application has no fault, and measures the profile (history.Profile) from which
+// all later probes take their timing. A set-up error says that the user's command or flags are wrong.
+// A probe's script is the code that starts the replicas and injects the fault. A fault has an effect,
+// such as a crash, and the probe's reaction selects what else happens while the fault lasts.
+//
+// Begin reading at [Play], which runs one probe, and go on with steps.go. The following files play
+// the probes:
 //
 //	play.go      runs one probe
 //	probes.go    lists the probes
@@ -19,7 +27,8 @@
 //	requests.go  which requests claim or acknowledge a task
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
 //
-// These files connect the package to package explore. Only they may read verdicts.
+// The remaining three files connect the package to package explore, which schedules the probes and
+// reports the findings. No other file may read the checker's verdicts.
 //
 //	workload.go  the workload.Workload
 //	plan.go      measures the application, and chooses its probes

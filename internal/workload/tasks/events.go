@@ -1,7 +1,7 @@
 package tasks
 
-// This file turns the lines and requests that match --task or --done into events of the history,
-// which say that a replica has begun a task or is done with it.
+// This file turns the lines and requests that match --task or --done into events of the history. Each
+// event says that a replica has begun a task or is done with it.
 
 import (
 	"cmp"
@@ -19,18 +19,19 @@ import (
 
 // A taskTracker follows the tasks of one probe.
 type taskTracker struct {
-	// begins is the pattern of --task. It matches where a task begins, and captures the task's ID.
+	// The field "begins" is the pattern of --task. It matches where a task begins, and captures the
+	// task's ID.
 	begins *regexp.Regexp
-	// done is the pattern of --done, which does the same where a task ends. It is nil if the user
-	// gave none.
+	// The field "done" is the pattern of --done. It matches where a task ends, and captures the
+	// task's ID. It is nil if the user gave none.
 	done *regexp.Regexp
 	// log has the events so far, grouped by task, for the script to wait on. The group's lock guards
 	// it.
 	log worklog.TaskLog
 }
 
-// taskID returns the ID that pattern captures in the first of the texts that it matches. It returns
-// "" if pattern is nil or matches none of them.
+// taskID tries the pattern on each of the texts, and returns the ID that the first match captures. It
+// returns "" if the pattern is nil or matches no text.
 //
 // An ID that cannot be shown in a report, because it is binary, very long or contains a secret, is
 // replaced by a short hash. Unlike masking or truncation, hashing keeps different IDs different.
@@ -55,8 +56,9 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 }
 
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or --done.
-// The texts are a line of output, or a request without and with its reply. at is the time of the
-// event, or 0 for the current time. noteTask returns the task's ID, or "" if nothing matched.
+// For a line of output, the only text is the line. For a request, the texts are the request alone and
+// the request with its reply. The argument "at" is the time of the event, or 0 for the current time.
+// noteTask returns the task's ID, or "" if nothing matched.
 //
 // A text may match both patterns with the same ID. If r is running that task, the text only ends the
 // task. Otherwise the text both begins and ends it.
@@ -81,8 +83,9 @@ func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record
 	return history.OpOutput, g.noteTask(r, 0, line) == ""
 }
 
-// noteRequest records the task that q begins or ends, if any. It returns false, and so is called
-// again, while the transaction of q has not committed, because the task log cannot take an event back.
+// noteRequest records the task that q begins or ends, if any. If the transaction of q has not
+// committed yet, it returns false, and package replica calls it again later. It must wait for the
+// commit because the task log cannot take an event back after a rollback.
 func (g *group) noteRequest(q wire.Request) bool {
 	if q.Outcome() == wire.Applied && q.TookEffect() == 0 {
 		return false
@@ -93,9 +96,9 @@ func (g *group) noteRequest(q wire.Request) bool {
 	return true
 }
 
-// noteTaskRequest records the task that the request q begins or ends. q must have taken effect. If
-// the log has shortened the task's ID, which it marks with "..", noteTaskRequest stops the script
-// with a set-up error.
+// noteTaskRequest records the task that the request q begins or ends. q must have taken effect. The
+// proxy's log shortens long values, and marks the cut with "..". If that has happened to the task's
+// ID, noteTaskRequest stops the script with a set-up error.
 func (g *group) noteTaskRequest(q wire.Request) {
 	r := g.Replicas()[q.Client]
 	at := q.Sent
@@ -110,8 +113,8 @@ func (g *group) noteTaskRequest(q wire.Request) {
 	}
 }
 
-// tasksShow calls condition with the log of the tasks so far, and returns its result. It holds the
-// group's lock during the call, so condition may call a replica's StatusLocked, but not its Status.
+// tasksShow reports whether the log of the tasks so far satisfies the condition. It holds the group's
+// lock during the call, so the condition may call a replica's StatusLocked, but not its Status.
 func (g *group) tasksShow(condition func(*worklog.TaskLog) bool) bool {
 	g.Lock()
 	defer g.Unlock()

@@ -21,21 +21,22 @@ import (
 
 // A load is the state of the --load command. The group's lock guards it.
 type load struct {
-	// submits matches the lines with which the load reports a submitted task, and captures the task's
-	// ID. It is nil if no such pattern is known.
+	// The pattern "submits" matches the lines with which the load reports a submitted task, and
+	// captures the task's ID. It is nil if no such pattern is known.
 	submits *regexp.Regexp
-	// printed has the first replica.MaxLines lines of the load's output, from which submits is
-	// learned. Only At and Detail are set in each event.
+	// The list "printed" has the first replica.MaxLines lines of the load's output, from which that
+	// pattern is learned. Only At and Detail are set in each event.
 	printed history.Events
-	// last is when the load last reported a submitted task, or 0.
+	// The field last is the time at which the load last reported a submitted task, or 0.
 	last time.Duration
 	// paused reports whether the script has paused the load; see pauseLoad.
 	paused bool
 }
 
-// ignored returns the last line of the load that might name a task, because it has a digit, but that
-// l.submits does not match. The report shows the line, to warn that such tasks are not followed. The
-// result is "" if there is no such line. l.submits must not be nil.
+// The method "ignored" looks for lines of the load that l.submits does not match, although they have
+// a digit and so might name a task. It returns the last such line. The report shows the line, to warn
+// that tasks in such lines are not tracked. The result is "" if there is no such line. l.submits must
+// not be nil.
 func (l *load) ignored() string {
 	for _, line := range slices.Backward(l.printed) {
 		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
@@ -50,12 +51,12 @@ func (l *load) ignored() string {
 const pollInterval = 50 * time.Millisecond
 
 // loadMustWait reports whether the load must submit no tasks for now, because the script has paused
-// it or because the replicas are far behind.
+// the load or because the replicas are far behind.
 func (g *group) loadMustWait() bool {
 	// The replicas are behind if this many submitted tasks have not begun.
 	const maxWaiting = 10
 	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
-	// load goes on once no task has been submitted or begun for this long.
+	// load resumes after a period of this length in which no task was submitted and none began.
 	const quiet = 2 * time.Second
 	return g.tasksShow(func(l *worklog.TaskLog) bool {
 		// With the zero profile, Unfinished returns only the tasks that have not begun.
@@ -76,8 +77,8 @@ func (g *group) pauseLoad() (resume func()) {
 	return func() { set(false) }
 }
 
-// readLoad is called for each line of the load's output. It records the task that the line submits,
-// if any, and keeps the line for learnSubmissions.
+// readLoad is called for each line of the load's output. It records the submitted task that the line
+// reports, if any, and keeps the line for learnSubmissions.
 func (g *group) readLoad(line string) {
 	g.Lock()
 	defer g.Unlock()
@@ -122,10 +123,10 @@ func (g *group) learnSubmissions() {
 // submitPattern returns a regular expression for the lines with which the load reports its tasks. The
 // expression has one group, which captures the ID. The result is nil if no pattern is found.
 //
-// Each line that contains the ID of a known task is generalized into a candidate pattern. The first
-// candidate that also captures the ID of another task wins, because a single match may be chance. For
-// example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that candidate is
-// confirmed only if there is also a line such as "INSERT 0 2".
+// Each line that contains the ID of a known task is generalized into a candidate pattern. A single
+// match may be chance, so the result is the first candidate that also captures the ID of a second
+// task. For example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that
+// candidate is confirmed only if there is also a line such as "INSERT 0 2".
 func submitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
 	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {
@@ -160,10 +161,10 @@ func likeText(text string) string {
 	return strings.Join(parts, `[\w.-]+`)
 }
 
-// likeID returns a capturing group that matches IDs which look like id. They consist of letters,
-// digits, underscores, hyphens and any other punctuation that id has, and are at least half as long
-// as id. The least length keeps a short reply such as "1" from being taken for an ID such as
-// "a1b2c3".
+// likeID returns a capturing group that matches IDs which look like id. Such an ID consists of
+// letters, digits, underscores, hyphens and any other punctuation that the given ID has. It is at
+// least half as long as the given ID. That minimum keeps a short reply such as "1" from being taken
+// for an ID such as "a1b2c3".
 func likeID(id string) string {
 	class := `\w\-`
 	for _, c := range punctuation.FindAllString(id, -1) {

@@ -17,15 +17,16 @@ import (
 	"github.com/lockproof/lockproof/internal/worklog"
 )
 
-// sampleTasks is how many tasks are enough to show what a program usually does.
+// sampleTasks is how many tasks are enough to show what an application usually does.
 const sampleTasks = 10
 
 // firstRun is the script of the first run of an application with tasks. It starts the replicas,
 // watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
 // in the set-up, it stops the script with a set-up error.
 func (g *group) firstRun() {
-	// Let one replica run alone at first. It has no rival, so the classifier can learn from its
-	// replies which of them are ordinary results.
+	// Let one replica run alone at first. A reply such as 0 may be a refusal or an ordinary result. A
+	// replica without a rival is not refused, so the classifier (g.requests) learns that the replies
+	// it gets now are ordinary.
 	first := g.Replicas()[0]
 	g.startFirst(replica.FirstUnits)
 	g.learnSubmissions()
@@ -50,7 +51,7 @@ func (g *group) firstRun() {
 	g.drain()
 }
 
-// measureTasks returns the profile that the tasks and requests so far give.
+// measureTasks computes the field Work of the profile from the tasks and requests so far.
 func (g *group) measureTasks() (m history.Work) {
 	requests := g.Driver().Log(0)
 	g.Lock()
@@ -61,7 +62,7 @@ func (g *group) measureTasks() (m history.Work) {
 		m.Tasks.Submits = g.load.submits.String()
 		m.Tasks.Ignored = g.load.ignored()
 	}
-	// Measure only the first run of each task that has begun.
+	// If a task has begun more than once, measure only the first task run.
 	var runs []*worklog.TaskRun
 	for _, t := range g.tasks.log.Tasks {
 		runs = append(runs, t.Runs[:min(1, len(t.Runs))]...)
@@ -79,9 +80,9 @@ func (g *group) measureTasks() (m history.Work) {
 	}
 	process := runs[0].Process
 	m.Startup = history.Duration(runs[0].From - process.From)
-	// The program is a job if the process that took the first task has exited successfully, as a cron
-	// job does. If other processes of a job have failed, they are assumed to have found the lock
-	// held.
+	// The application is a job if the process that took the first task has exited successfully, as a
+	// cron job does. If other processes of a job have failed, they are assumed to have failed because
+	// another process held a lock.
 	m.Job = process.To != history.Forever && !process.Failed
 	failed := func(r *replica.Replica) bool { return r.StatusLocked().Failures > 0 }
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
@@ -137,19 +138,20 @@ func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 }
 
 // TooShort reports whether the profile shows that tasks are too short for a fault to hit them. A
-// script injects its fault only after it has seen a task begin, which may be up to limits.WorkSlack
-// late. If the user gave no --done, the length of tasks is unknown, and TooShort returns false.
+// script injects its fault only after it has seen a task begin, and it may see that up to
+// limits.WorkSlack late. If the user gave no --done, the length of tasks is unknown, and TooShort
+// returns false.
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
 // missedTask reports whether the fault of a probe in the step Work came too late to interrupt a task,
-// so that the probe counts as not reached. It returns false if the tasks are too short, because no
-// repetition of the probe would do better.
+// in which case the probe gets the status executor.ProbeNotReached. It returns false if the tasks are
+// too short, because no repetition of the probe would do better.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {
 		return false
 	}
 	t, _ := Redelivery(r)
-	// A crash has also missed if the task's run was finished after all, just before the process died.
+	// A crash has also missed if the victim still finished the task, just before the process died.
 	return t == nil || p.Fault.Effect == fault.Crash && t.Runs[0].To != history.Forever
 }

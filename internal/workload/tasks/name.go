@@ -21,12 +21,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// taskCall is the Call of every mechanism of this workload. The step in which a fault begins says
-// little about a bug, because the fault may last through all steps.
+// taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. They do not
+// name the step in which a fault began, because the fault may last through all steps.
 const taskCall = "task"
 
-// crashed is the trigger of a fault that kills a replica. It is not workload.InterruptedCall, because
-// a crash and a lost message harm a task in different ways.
+// The constant "crashed" is the workload.Trigger, or kind of fault, for the faults that kill a
+// replica. It is kept apart from workload.InterruptedCall, which also covers lost messages, because a
+// crash and a lost message harm a task in different ways.
 const crashed workload.Trigger = "crashed"
 
 // taskFault returns the fault that is blamed for the symptom s of r. That is the zero Fault if the
@@ -43,9 +44,9 @@ func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
 	}
 }
 
-// Name returns the mechanism of a symptom, which blames only the kind of the fault. A symptom that
-// the declared delivery allows has one name for all faults, unless the server has broken its own
-// guarantees.
+// Name returns the mechanism of a symptom. The mechanism blames the kind of the fault, and no step.
+// The declared delivery may allow a symptom, as at-least-once allows a task to run twice. Such a
+// symptom has the same mechanism for all faults, unless the server has broken its own guarantees.
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	f := taskFault(r, s)
 	kills := map[fault.Effect]workload.Trigger{
@@ -60,7 +61,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return m
 }
 
-// Grouping lists a bug under a finding with the same mechanism, or under one that needs no fault.
+// Grouping says when the report lists a bug under a simpler finding: when that finding has the same
+// mechanism, or shows the same symptom without any fault.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{
 		IDPerProbe:       true,
@@ -69,7 +71,7 @@ func (Workload) Grouping() workload.Grouping {
 	}
 }
 
-// taskMoments has the words with which a title says in which step a fault hit a replica.
+// taskMoments maps each step to the words for it in the title of a finding.
 var taskMoments = map[string]string{
 	Idle:  " between tasks",
 	Claim: " in the claim",
@@ -77,8 +79,8 @@ var taskMoments = map[string]string{
 	Ack:   " in the acknowledgment",
 }
 
-// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do
-// about it.
+// Describe returns the title of a finding, and advice on what to do about it. The finding is
+// represented by the symptom s of the run r.
 func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	f := taskFault(r, s)
 	words := symptomtext.Describe(s.Kind)

@@ -1,7 +1,7 @@
 package tasks
 
-// This file runs one probe. It tells package replica what the lines and requests of an application
-// with tasks mean, and when the load must wait.
+// This file runs one probe. It tells package replica how to interpret the replicas' lines of output
+// and their requests, and when the load must wait.
 
 import (
 	"cmp"
@@ -19,11 +19,12 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
-// Play runs the probe s.Probe of the application app on a new server, and returns the record of the
-// run, which the caller must still check. replica.Group.Play describes the use of l and the errors.
+// Play runs the probe s.Probe of the application app on a new server, and returns the result, which
+// the caller must still pass to the checker. replica.Group.Play describes the use of l and the
+// errors.
 //
-// The status of the result is executor.ProbeNotReached if the fault did not fire or missed its task.
-// Otherwise the status is empty.
+// The status of the result is executor.ProbeNotReached if the fault did not fire, or came too late to
+// interrupt a task. Otherwise the status is empty.
 //
 // If the probe has no profile, Play makes the application's first run, and returns the measured
 // profile in the result's Scenario.Probe. That profile lacks the time for which an interrupted task
@@ -55,9 +56,9 @@ func Play(
 // Params returns the parameters with which the history of the probe s.Probe is checked; see
 // replica.Params. s must have an application.
 //
-// If the lease is unknown, the TTL is s.TTL. The profile's Takeover, which is how long an interrupted
-// task waited until it began again, is no estimate of the lease, because a queue may take much longer
-// to hand the task out again.
+// If the lease is unknown, the TTL is s.TTL. The profile's Takeover says how long an interrupted task
+// waited until it began again. It is not used as an estimate of the lease, because a queue may hand a
+// task out again long after the lease has expired.
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
@@ -72,11 +73,12 @@ type group struct {
 	app *subjects.Application
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
-	// lease is the length of the program's lease, or a substitute if the length is unknown; see
+	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// requests takes a request for work if the request either begins or ends a task. It has no pattern
-	// of the lock's requests, so every other request counts as the lock's.
+	// requests is the classifier of requests. It counts a request as work if the request begins or
+	// ends a task. It has no pattern of the lock's requests, so every other request counts as the
+	// lock's.
 	requests *replica.Classifier
 	// tasks follows the application's tasks.
 	tasks taskTracker

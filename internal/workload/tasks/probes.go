@@ -16,9 +16,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The steps at which a fault can hit a replica of an application with tasks. They are the values of
-// script.Point.Step, and the first part of a probe's name, as in "claim/1/crash". A fault of the
-// server has the step replica.Server.
+// These are the steps at which a fault can hit a replica. They are the values of script.Point.Step,
+// and the first part of a probe's name, as in "claim/1/crash". A fault of the server has the step
+// replica.Server.
 const (
 	// Idle means that the fault begins while the victim has no task.
 	Idle = "idle"
@@ -30,15 +30,15 @@ const (
 	Ack = "ack"
 )
 
-// resets is the reaction in which a partition begins with a reset of all the victim's connections.
-// The victim's new connections are accepted, get no answer, and are later reset too. A client sees
-// the same behind a load balancer that has lost its servers.
+// In the reaction named resets, a partition begins with a reset of all the victim's connections. The
+// victim's new connections are accepted, get no answer, and are later reset too. A client sees the
+// same behind a load balancer that has lost its servers.
 const resets script.Reaction = "resets"
 
 // taskEffects has the effects that are probed at a replica in each step, the simplest first. Each
 // probe is costly, because it starts three new processes, so of several effects that look alike to a
-// replica only one is listed. The effects of Claim all wait for the server's reply, because only the
-// reply shows whether a request has claimed a task or found none.
+// replica only one is listed. In the step Claim, every fault waits for the server's reply, because
+// only the reply shows whether a request has claimed a task or found none.
 var taskEffects = map[string][]fault.Effect{
 	Work: {
 		fault.Crash, fault.Terminate, fault.KillMain, fault.Pause,
@@ -75,7 +75,9 @@ func Probes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
-	// Add a wrong clock during which acknowledgments are delayed. delayNextAck gives the reason.
+	// Add the probes in which a replica's clock is wrong while the script delays acknowledgments. The
+	// delay keeps a task claimed for longer, so that a replica is more likely to judge that claim by
+	// the wrong clock.
 	if p.Profile.Work.Tasks.Ack != "" {
 		at := script.Point{Step: Ack, Index: 1}
 		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
@@ -87,10 +89,10 @@ func Probes(p history.Params) (probes []script.Probe) {
 // rather than at one particular request. An effect on messages hits every request while the fault
 // lasts.
 //
-// Most faults get one probe, but some get a second variant. A clock is set both ahead and behind. A
-// fault that breaks connections is both brief and long. A crash during a task is tried with and
-// without a restart; see StaysDown. A partition of an idle replica is tried with and without the
-// reaction resets.
+// Most faults get one probe, but some get two. A clock is set both ahead and behind. A fault that
+// breaks connections is both brief and long. A crash during a task is tried with and without a
+// restart; see StaysDown. A partition of an idle replica is tried with and without the reaction
+// resets.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	f.Every = faulttable.Describe(f.Effect).OnMessage()
 	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
@@ -116,8 +118,8 @@ func StaysDown(p script.Probe) bool {
 }
 
 // probeAtRequest returns the probe in which an effect hits one request of a claim or an
-// acknowledgment. at.Index says which kind of request, and chooseRequests recognizes that kind during
-// the probe.
+// acknowledgment. The Index of the given point selects the kind of request (see Requests), and
+// chooseRequests recognizes that kind during the probe.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	p := script.Probe{
 		Script: replica.InTurn,
@@ -128,8 +130,8 @@ func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied
 	case fault.DelayReply:
-		// A brief delay gives another replica more time to claim the same task, and is too short for
-		// the checker to accept it as an excuse for a second run.
+		// A brief delay gives another replica more time to claim the same task, yet it is too short
+		// for the checker to excuse a task that runs twice.
 		p.Reaction = script.Brief
 	case fault.Terminate:
 		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and

@@ -2,9 +2,9 @@ package tasks
 
 // This file finds the requests with which a replica claims and acknowledges a task, so that a fault
 // can be aimed at them. It knows nothing about any particular queue. The first run gives each request
-// a kind, and takes the kinds that usually come just before a task for the claim, and those that
-// usually come just after a task for the acknowledgment. Later probes recognize the requests by their
-// kinds.
+// a kind, which is its text without the parts that vary. The kinds that usually come just before a
+// task are taken to be the claim. The kinds that usually come just after a task are taken to be the
+// acknowledgment. Later probes recognize the requests by their kinds.
 
 import (
 	"cmp"
@@ -36,16 +36,16 @@ type requestKinds struct {
 	withReply bool
 
 	mu sync.Mutex // guards previous
-	// previous has the kind of each replica's last request, other than the start or commit of a
-	// transaction.
+	// The array previous has the kind of each replica's last request, other than the start or commit
+	// of a transaction.
 	previous [script.Roles]string
 }
 
-// of returns the kind of q. The kind is the operation, a colon, and the first words of the arguments
-// with # for each number or ID, as in "DEL: job:#". All commits look alike, so the kind of a commit
-// also includes the kind of the request before it.
+// The method named "of" returns the kind of q. The kind is the operation, a colon, and the first
+// words of the arguments with # for each number or ID, as in "DEL: job:#". All commits look alike, so
+// the kind of a commit also includes the kind of the request before it.
 //
-// of returns "" for a request that has no effect by itself: the start of a transaction, or a command
+// The kind is "" for a request that has no effect by itself: the start of a transaction, or a command
 // that Redis only queues until the commit.
 func (k *requestKinds) of(q wire.Request) string {
 	k.mu.Lock()
@@ -69,8 +69,8 @@ func (k *requestKinds) of(q wire.Request) string {
 }
 
 // scriptText matches the summary of a Redis script that the log puts in parentheses before the
-// arguments. It is left out of a kind, because the log has the summary only if it saw a replica load
-// the script, so that the same request appears both with and without a summary.
+// arguments. The log has that summary only if it saw a replica load the script, so the same request
+// may appear both with and without it. A kind therefore leaves the summary out.
 var scriptText = regexp.MustCompile(`^ \(.*\)`)
 
 // foundNothing is appended to the kind of a request that was refused or got an empty reply, if
@@ -116,20 +116,20 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 }
 
 // measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
-// just after the given runs of tasks. m.Ends must be set already.
+// just after the given task runs. m.Ends must be set already.
 func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*worklog.TaskRun, secrets *redact.Redactor) {
-	// reach is how close to a run a request must be to count as a part of the claim or
-	// acknowledgment.
+	// The constant reach is how close to a task run a request must be to count as a part of the claim
+	// or acknowledgment.
 	const reach = 5 * limits.WorkSlack
 	// readDelay is how late a line of output may be recorded. The line that ends a task can therefore
 	// seem to come after the request that acknowledges the task.
 	const readDelay = limits.WorkSlack
 	beforeRun := func(q wire.Request, r *worklog.TaskRun) time.Duration { return r.From - q.Answered }
 	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: secrets, withReply: true}, beforeRun)
-	slices.Reverse(claim) // the closest request before a run is the last to be sent
+	slices.Reverse(claim) // the request closest to the task run is sent last
 	afterRun := func(q wire.Request, r *worklog.TaskRun) time.Duration {
 		if !m.Ends {
-			// The end of the run is unknown, so count from its beginning. That still finds the
+			// The end of the task run is unknown, so count from its beginning. That still finds the
 			// acknowledgment of a short task.
 			return q.Sent - r.From
 		}
@@ -140,14 +140,15 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 	m.Ack = strings.Join(ack, "\n")
 }
 
-// closeRequests returns the kinds of requests that are close to most of the runs, the closest kind
-// first. A request is close to a run if the same replica sent it, and its distance from the run is
-// less than reach. The function distance measures the time between the two, either before or after
-// the run, and returns a negative time for a request on the other side. runs must not be empty.
+// closeRequests returns the kinds of requests that are close to most of the task runs, the closest
+// kind first. A request is close to a task run if the same replica sent it, and the time between the
+// two is less than the argument reach. The function distance returns that time. It looks at one side
+// of the task run, before or after, and returns a negative time for a request on the opposite side.
+// There must be at least one task run.
 func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.Duration, kinds *requestKinds,
 	distance func(wire.Request, *worklog.TaskRun) time.Duration) []string {
-	// A kind with more requests than this for each run is left out. It is probably a poll, which is
-	// sent so often that it is close to every run by chance.
+	// A kind is left out if it has more than this many requests per task run. It is probably a poll,
+	// which is sent so often that it is close to every task run by chance.
 	const maxPerRun = 2
 	byKind := map[string][]wire.Request{}
 	for _, q := range requests {
@@ -161,7 +162,8 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 		if kind == "" || len(alike) > maxPerRun*len(runs) {
 			continue
 		}
-		// For each run, find the distance of the closest request of this kind, up to reach.
+		// For each task run, find the distance of the closest request of this kind. The argument
+		// reach caps the distance.
 		closest := slices.Repeat([]time.Duration{reach}, len(runs))
 		for i, r := range runs {
 			for _, q := range alike {
@@ -171,11 +173,11 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
-		// A poll that sometimes finds nothing, and succeeds about once for each task, counts at any
-		// distance. That is how a scheduler finds the tasks that are due, possibly well before it
-		// runs them.
+		// A scheduler polls for the tasks that are due, possibly well before it runs them. So a kind
+		// counts at any distance if it looks like such a poll: it sometimes finds nothing, and it
+		// succeeds about once for each task.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
-		// The usual distance is the one within which two thirds of the runs have such a request.
+		// The usual distance is the one within which two thirds of the task runs have such a request.
 		if d := closest[len(closest)*2/3]; d < reach || findsTasks {
 			usual[kind] = d
 		}

@@ -1,8 +1,8 @@
 package tasks
 
 // This file has the scripts of an application with tasks: when the replicas start, and when the fault
-// begins and ends. A script only provokes the program and waits long enough for any harm to show. The
-// checker judges the history afterwards. probes.go defines the steps, such as Claim.
+// begins and ends. A script only provokes the application and waits long enough for any harm to show.
+// The checker judges the history afterwards. probes.go defines the steps, such as Claim.
 
 import (
 	"errors"
@@ -27,16 +27,17 @@ func (g *group) play() {
 	} else {
 		g.steps()
 	}
-	// If tasks have stopped beginning, the checker blames the replicas only if a task was waiting for
-	// them. Otherwise the load has run dry, and the probe must not count as a pass.
+	// ErrStuck means that no new task began in time. If a task was waiting, the checker reports that
+	// as a violation. If none was, the load has stopped submitting tasks and the checker finds
+	// nothing. Mark the probe as skipped, so that it does not count as a pass in that case.
 	if errors.Is(g.Stopped(), replica.ErrStuck) {
 		g.Skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
 }
 
-// steps plays the script of a probe other than the first run. It starts the replicas, lets them
-// take some tasks, and injects the fault. It then tests that all tasks finish, and that every replica
-// still takes tasks.
+// The method steps plays the script of a probe other than the first run. It starts the replicas, lets
+// them take some tasks, and injects the fault. It then tests that all tasks finish, and that every
+// replica still takes tasks.
 func (g *group) steps() {
 	if g.probe.Script == replica.Together {
 		g.StartHeld(func() bool { return true }, g.Replicas()...)
@@ -49,7 +50,8 @@ func (g *group) steps() {
 		g.drain()
 		return
 	}
-	// Let some tasks finish well before the fault, so that the fault is no excuse for repeating them.
+	// Let some tasks finish well before the fault, so that the checker does not excuse it if one of
+	// those tasks runs again.
 	g.Wait(limits.TaskMargin(g.Params()))
 	g.WaitBySeed(g.period())
 	g.disturbTask()
@@ -67,7 +69,7 @@ func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile
 // startFirst starts the first replica, and waits until it has begun n tasks. If the replica does not
 // get that far, startFirst stops the script with the likely reason.
 func (g *group) startFirst(n int) {
-	// After this many exits with an error, the program is taken to be unable to start. A single
+	// After this many exits with an error, the application is taken to be unable to start. A single
 	// failure may be bad luck.
 	const exits = 3
 	r := g.Replicas()[0]
@@ -90,8 +92,8 @@ func (g *group) startFirst(n int) {
 	}
 }
 
-// startOthers starts the other replicas, and waits until they are ready to take tasks. every is the
-// time between two tasks.
+// startOthers starts the other replicas, and waits until they are ready to take tasks. The argument
+// is the time between two tasks.
 //
 // The starts are spread over that time, as in a rolling deployment, because schedulers that start
 // together also wake up together. They would then all try the lock while the winner still holds it,
@@ -103,8 +105,8 @@ func (g *group) startOthers(every time.Duration) {
 	}
 	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
 	// Without a server, AwaitAsking returns at once, because a replica counts as having asked when it
-	// starts. So also wait until each replica has made a call on a shared file, begun a task or
-	// exited.
+	// starts. So also wait until each replica has made a system call on a shared file, begun a task
+	// or exited.
 	starting := func(r *replica.Replica) bool {
 		s := r.Status()
 		return s.Asked <= s.Started && s.Units+s.Exits == 0
@@ -142,9 +144,9 @@ func (g *group) awaitIdle(r *replica.Replica) {
 	})
 }
 
-// poll waits until done returns true for the log of tasks, for at most limit, and reports whether
-// done did. Time in which the host stalls does not count towards the limit. done is called every
-// pollInterval, with the group locked.
+// poll waits until the log of tasks satisfies the given condition, and reports whether that happened
+// within the time limit. Time in which the host stalls does not count towards the limit. The
+// condition is tested every pollInterval, with the group locked.
 func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool {
 	for left := g.Driver().Timer(limit); !g.tasksShow(done); g.Wait(pollInterval) {
 		if left() <= 0 || g.Stopped() != nil || g.Driver().Err() != nil {
@@ -154,11 +156,11 @@ func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool
 	return true
 }
 
-// races is how many times a probe repeats a brief delay. The delay exposes a bug only if another
-// replica happens to act during it, so one try would often miss the bug.
+// The constant "races" is how many times a probe repeats a brief delay. The delay exposes a bug only
+// if another replica happens to act during it, so a single delay would often miss the bug.
 const races = 5
 
-// disturbTask injects the probe's fault, keeps it up for as long as its effect and reaction require,
+// disturbTask injects the probe's fault, lets it last for as long as its effect and reaction require,
 // and ends it. It then restarts the victim, unless the probe says that the victim stays down.
 func (g *group) disturbTask() {
 	if g.probe.Reaction == script.Brief {
@@ -173,8 +175,8 @@ func (g *group) disturbTask() {
 	f := g.probe.Fault
 	m := g.probe.Profile
 	struck := g.Now()
-	// By default, a fault lasts until the victim's claims have expired and others could take its
-	// tasks.
+	// By default, a fault lasts until the victim's claims have expired and other replicas could take
+	// its tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.Fired(), faultinfo.Instant(f):
 		// The fault has not fired, or is over already.
@@ -199,12 +201,12 @@ func (g *group) disturbTask() {
 		for range races {
 			delayed = g.delayNextAck() || delayed
 		}
-		g.SetFired(delayed) // the probe is reached only if an acknowledgment was delayed
+		g.SetFired(delayed) // the fault counts as fired only if an acknowledgment was delayed
 	case g.probe.Reaction == script.Long:
-		// Keep the fault up for longer than most clients go on retrying.
+		// Let the fault last for longer than most clients go on retrying.
 		g.Wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case replica.BreaksConnections(f):
-		// This is the brief variant of the fault.
+		// This probe has the brief form of the fault.
 		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
 		g.Wait(lasts)
@@ -228,7 +230,7 @@ func (g *group) disturbTask() {
 //
 // The delay keeps a task claimed for longer while a replica's clock is wrong. A wrong clock may do
 // harm only if one replica looks for expired claims while another replica has a task. Without the
-// delay, short tasks could fall between those checks every time.
+// delay, a short task might always be over before the next such search.
 func (g *group) delayNextAck() bool {
 	f := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault
 	m := g.probe.Profile.Work
@@ -249,10 +251,10 @@ func (g *group) delayNextAck() bool {
 //
 // The victim is the replica that begins the next task, because replicas may share the tasks so
 // unevenly that a fixed victim would get none. If the fault waits for a request that the victim does
-// not send, strike tries again with a new victim. After sampleTasks tries it gives up, and g.Fired
+// not send, strike tries again with a new victim. After sampleTasks victims it gives up, and g.Fired
 // stays false.
 func (g *group) strike() (victim *replica.Replica, end func()) {
-	// Each try waits for about as long as the replicas need to begin this many tasks.
+	// For each victim, strike waits about as long as the replicas need to begin this many tasks.
 	const turns = 3
 	f := g.probe.Fault
 	m := g.probe.Profile.Work
@@ -261,7 +263,8 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		switch {
 		case faultinfo.Impact(f) == faulttable.Skews:
 			// Only the first replica has a clock that can be set. Wait until that replica begins a
-			// task, because a job has no process whose clock could be set between its runs.
+			// task, because the clock can be set only while a process is running. An application that
+			// exits after its tasks may have no process in between.
 			victim = g.Replicas()[script.Victim]
 			g.Until(sampleTasks*m.Every.D(), g.Progressed(victim))
 		case g.probe.Point.Step == Idle:
@@ -273,7 +276,8 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 			f.Target = victim.Index()
 		}
 		// Keep the victim from being restarted while the fault lasts. If the fault waits for a
-		// request, the victim must run until then, and its Crash method prevents the restart.
+		// request, the victim must keep running until that request. In that case
+		// replica.Replica.Crash prevents the restart when the fault fires.
 		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
@@ -290,8 +294,8 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 }
 
 // drain pauses the load, and waits until all tasks so far have finished or the replicas have had
-// enough time for them. It marks this period in the history, because the checker counts a task as
-// lost if the task was known before the drain and is still unfinished after it.
+// enough time for them. It marks this period, called the drain, in the history. The checker counts a
+// task as lost if the task was known before the drain and is still unfinished after it.
 func (g *group) drain() {
 	// If the replicas are still working off a backlog after this many timeouts, drain gives up.
 	const rounds = 10
@@ -308,8 +312,9 @@ func (g *group) drain() {
 	idleSince := began
 	left := g.Driver().Timer(timeout)
 	drained := g.poll(rounds*timeout, func(l *worklog.TaskLog) bool {
-		// The timeout begins anew whenever a task of the load first begins, because until then the
-		// unfinished tasks may only have been waiting for their turn.
+		// Restart the timeout whenever a task of the load begins for the first time. Until that
+		// moment the replicas were working off a backlog, and the unfinished tasks may only have been
+		// waiting in the queue.
 		if end := l.BacklogEnd(m); end > idleSince {
 			idleSince = end
 			left = g.Driver().Timer(timeout)
@@ -326,13 +331,13 @@ func (g *group) drain() {
 	}
 }
 
-// tryEachAlone gives each replica that is meant to be running the chance to show that it still takes
-// tasks after the fault. A healthy replica may get no task merely because the others are faster. So
-// if some replicas have taken no task after a while, tryEachAlone kills the replicas that have, and
-// waits again. It ends when all have taken a task, or when no task begins in time.
+// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is meant
+// to stay down. A healthy replica may get no task merely because the others are faster. So if some
+// replicas have taken no task after a while, tryEachAlone kills the replicas that have taken one, and
+// waits again. It ends when every replica has taken a task, or when no task begins in time.
 func (g *group) tryEachAlone() {
 	since := g.Now()
-	// left has the replicas that are still running.
+	// The list "left" has the replicas that are still running.
 	left := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
 	took := func(r *replica.Replica) bool { return r.Status().Progress > since }
 	for g.Stopped() == nil && g.Driver().Err() == nil {

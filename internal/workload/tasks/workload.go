@@ -14,7 +14,8 @@ type Workload struct{ replica.Defaults }
 // Kind returns the kind of the runs of an application with tasks.
 func (Workload) Kind() history.Kind { return history.KindTasks }
 
-// Takes reports whether the subject is an application for which the user has given --task.
+// Takes reports whether this workload can probe the subject. That is so for an application for which
+// the user has given --task.
 func (Workload) Takes(subject subjects.Subject) bool {
 	return subject.Application != nil && subject.Application.Task != ""
 }
