@@ -23,14 +23,15 @@ type Exploration struct {
 	Subject subjects.Subject
 	// Scenario has the settings that all probes share. Its Probe is nil.
 	Scenario scenario.Scenario
-	// Backends contains the scenario's backend, unless that is simulated.
+	// Backends lists the available real backends. It includes the scenario's backend, unless that
+	// backend is simulated.
 	Backends []backend.Kind
 	// Only has the names by which the user has selected probes, or is empty. See Select.
 	Only []string
 	// Strict makes every limitation and warning a violation.
 	Strict bool
-	// Budget is how long the whole run may take if it goes beyond the default probes, or 0 if it
-	// should not.
+	// Budget is how long the whole exploration may take. The time that the default probes leave is
+	// spent on further probes. If Budget is 0, only the default probes run.
 	Budget time.Duration
 }
 
@@ -39,37 +40,40 @@ type Exploration struct {
 // implements it.
 type Explorer interface {
 	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned
-	// probe. Simpler faults and shorter scripts must be added first, because failures shrink toward
-	// the earlier probes. Each run gets the profile that the Facts have when the run is queued.
+	// probe. Simpler faults and shorter scripts must be added first, because shrinking treats an
+	// earlier probe as the simpler one. The profile of p is ignored: each run gets the value that
+	// Facts.Profile has when the run is queued.
 	Add(p script.Probe) Planned
 	// Find returns the planned probe with the given name, or nil.
 	Find(name string) Planned
 	// Plan returns all planned probes, in the order in which they were added. The caller must not
 	// change the slice.
 	Plan() []Planned
-	// Adopt counts a checked run, such as one of a measurement, as a run of its probe, which then
-	// need not be played again. It adds the probe to the plan if necessary.
+	// Adopt counts a run that is already checked, such as a measurement, as a run of its probe. The
+	// probe then need not be played again. Adopt adds the probe to the plan if necessary.
 	Adopt(*executor.Result)
 	// Reset waits for any runs in progress, empties the plan and Facts.Unsupported, and stops the
 	// idle clients on this host. It is for starting over after a failed measurement, and must not be
 	// called once a planned probe has a run.
 	Reset()
 
-	// PlayNow plays and checks a.Probe exactly as it is given, with its own profile, and without
-	// waiting for room on the host. The run does not count for the plan.
+	// PlayNow plays and checks a.Probe exactly as it is given, with the profile that the probe
+	// carries. It does not wait for other probes to finish first. The run does not count for the
+	// plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
 	// Measure plays and checks probes ahead of any planned ones, and returns their runs in the same
-	// order. The runs do not count for the plan. retry is the number of earlier attempts at this
-	// measurement; each leaves a quarter as many probes running side by side.
+	// order. The runs do not count for the plan. The argument retry is the number of earlier
+	// attempts at this measurement. With each retry, only a quarter as many probes run side by side.
 	Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error)
 
 	// Start queues the selected probes that still need a run, and returns at once. They run during
 	// the next call of Measure or of a method that runs the plan.
 	Start()
-	// RunWhile runs the plan for as long as busy is true of some probe. busy must be false of a
-	// probe that is neither queued nor running.
+	// RunWhile runs the plan for as long as the function busy returns true for some probe. The
+	// function must return false for a probe that is neither queued nor running.
 	RunWhile(ctx context.Context, busy func(Planned) bool) error
-	// RunAll runs the plan until every selected probe is decided and every finding is confirmed.
+	// RunAll runs the plan until every selected probe is decided (see Planned.Decided), and every
+	// finding has been confirmed by the repeated runs that it needs.
 	RunAll(context.Context) error
 	// RunInBudget is like RunAll, but drops the probes that have not started when the budget ends.
 	// It reports whether there is time for more.
@@ -79,11 +83,11 @@ type Explorer interface {
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 
-	// Workers returns how many probes run side by side, on all hosts together, if their clients are
-	// placed as at says.
+	// Workers returns how many probes run side by side, on all hosts together. The placement says
+	// which of their clients get new processes.
 	Workers(at executor.Placement) int
-	// RampUp lets many probes start at once, because they cost little or because their Player is
-	// isolated. Otherwise their number grows gradually.
+	// RampUp lets many probes start at once; without it, their number grows gradually. A workload
+	// calls it if its probes cost little, or if its Player is isolated (see Player.Isolated).
 	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)
@@ -97,11 +101,11 @@ type Planned interface {
 	Ran() bool
 	// Pending reports whether the probe's first run is queued or in progress.
 	Pending() bool
-	// Decided reports whether some run has reached its fault and has a verdict that no stall puts
-	// in doubt.
+	// Decided reports whether the probe has a conclusive run. In such a run the fault, if any, has
+	// fired, and no stall of the host puts the verdict in doubt.
 	Decided() bool
-	// Result returns the run that stands for the probe, or nil if there is none yet. A clean run
-	// never hides a violation in another run.
+	// Result returns the run that represents the probe, or nil if there is none yet. A run with a
+	// violation is preferred to a run without one.
 	Result() *executor.Result
 	// Is reports whether the probe has a Result with the given status.
 	Is(executor.ProbeStatus) bool
@@ -110,8 +114,8 @@ type Planned interface {
 	Optional() bool
 	// SetOptional changes what Optional reports.
 	SetOptional(bool)
-	// Selected reports whether the probe counts for the summary: it is not optional, and the
-	// Explorer has not dropped it.
+	// Selected reports whether the probe counts for the exploration's final summary: it is not
+	// optional, and the Explorer has not dropped it.
 	Selected() bool
 }
 
@@ -122,10 +126,10 @@ const Attempts = 3
 // Simulated reports whether the probes run in the simulator, where a repeated run has the same result.
 func (e *Exploration) Simulated() bool { return scenario.Simulated(e.Scenario.Backend) }
 
-// Selected returns the planned probes that count for the summary.
+// Selected returns the planned probes for which Planned.Selected is true.
 func (e *Exploration) Selected() []Planned { return e.Where(Planned.Selected) }
 
-// Where returns the planned probes of which keep is true, in the order of the plan.
+// Where returns the planned probes for which keep returns true, in the order of the plan.
 func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 	for _, x := range e.Plan() {
 		if keep(x) {
@@ -135,12 +139,13 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 	return kept
 }
 
-// NoteNoRequests lists the races of a lock as not tested if r, a run without faults, has no
-// requests. Such a lock has no server, and its calls on files were not seen either, so there is
-// nothing at which to aim a fault.
+// NoteNoRequests records that a lock's races were not tested, if the run r has no requests. The run
+// must be one without faults. Faults are aimed at requests to a server, or at system calls on
+// files, which count as requests. If neither were seen, no fault can provoke a race.
 //
 // dir is the name by which the user knows the directory that the clients share. ownProcess says
-// whether the lock runs in a process of its own, without which its file calls cannot be traced.
+// whether the lock runs in a process of its own. Calls on files can be traced only in such a
+// process.
 func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess bool) {
 	if len(r.Requests) > 0 || e.Simulated() {
 		return

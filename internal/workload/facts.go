@@ -11,8 +11,9 @@ import (
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
-// Facts are what an exploration has learned about its subject, other than the results of the probes.
-// The workload fills them in, the Explorer adds to them, and most of them end up in the summary.
+// Facts are what an exploration has learned about its subject, other than the results of the
+// probes. The workload fills them in, the Explorer adds to them, and most of them end up in the
+// summary that the user gets at the end.
 type Facts struct {
 	// Profile is what has been measured about the subject. Every probe carries a copy.
 	Profile history.Profile
@@ -23,14 +24,14 @@ type Facts struct {
 	Server string
 	// Calls are the victim's requests in runs without faults.
 	Calls []Call
-	// Coverage says how deep the probes went.
+	// Coverage says up to which bounds the probes were exhaustive.
 	Coverage Coverage
 	// Unsupported maps the name of each fault that cannot be injected to the reason. The Explorer
 	// drops the probes with such a fault, and lists the fault as not tested.
 	Unsupported map[string]string
 	// NotTested lists what could not be probed, with one element for each reason.
 	NotTested []NotTested
-	// Seen has a line for each kind of harm that was seen, but that no violation shows.
+	// Seen has a line for each kind of harm that was observed, but is not reported as a violation.
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
@@ -75,30 +76,33 @@ type Call struct {
 	Step string `json:"step"`
 	// Ops has the operation of each request. Ops[i] is the request with the Point.Index i+1.
 	Ops []string `json:"ops"`
-	// Site describes the step if it belongs to a script of a library, and is zero otherwise. The ID of
-	// a bug that is blamed on Site.Call ends with Ops, so that it changes if the requests do.
+	// Site describes the step if it belongs to a script of a library, and is zero otherwise. If a
+	// bug is blamed on Site.Call, its ID ends with Ops, so that the ID changes when the requests
+	// change.
 	Site script.Step `json:"-"`
 }
 
-// Coverage has the bounds up to which a run was exhaustive.
+// Coverage has the bounds up to which an exploration was exhaustive.
 type Coverage struct {
-	// Depth is the number of calls up to which all scripts were run. If it is 0, nothing is claimed.
+	// Depth is a length of scripts, in calls. All scripts up to that length were run. If Depth is 0,
+	// the Coverage claims nothing.
 	Depth int `json:"depth"`
-	// Reach is the number of calls up to which one script was run for each call in each state.
+	// Reach is a length of scripts, in calls. Up to that length, each call was made by some script
+	// in each state of the lock.
 	Reach int `json:"reach"`
 	// Requests is the number of requests at which every fault was injected.
 	Requests int `json:"requests"`
-	// Second is the number of further requests, sent only after a fault, at which a second fault was
-	// injected.
+	// Second is the number of requests at which a second fault was injected. The victim sends those
+	// requests only after a first fault.
 	Second int `json:"second_requests"`
-	// Files reports that the requests are calls on files. The calls that change nothing then got only
-	// a delay, an error and a pause.
+	// Files reports that the requests are calls on files. Only a delay, an error and a pause were
+	// then injected at the calls that change no file.
 	Files bool `json:"files,omitempty"`
-	// Continued is the number of calls up to which all sequences were run after a fault, once for
-	// each situation that a kind of fault has left.
+	// Continued is a length of continuations, in calls. All continuations up to that length were
+	// run, once for each state in which a kind of fault has left the clients.
 	Continued int `json:"continued"`
-	// EveryFaultContinued reports that those sequences followed every fault, and not only one fault
-	// for each situation.
+	// EveryFaultContinued reports that the continuations were run after every fault, and not only
+	// after one fault for each state of the clients.
 	EveryFaultContinued bool `json:"every_fault_continued,omitempty"`
 	// Partial reports that probes were left out, so that none of the above is claimed.
 	Partial bool `json:"partial,omitempty"`

@@ -1,7 +1,7 @@
 package workload
 
-// This file checks the record of a probe, and answers questions about a checked run that both the
-// workloads and package explore ask.
+// This file checks the history of a probe. It also answers questions about a checked run, for both
+// the workloads and package explore.
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 )
 
 // Judge checks the history of the probe run r, and sets r's verdict and status. It finishes even if
-// ctx has ended, so that an interrupted run keeps the results that it has.
+// ctx has ended, so that an interrupted exploration keeps the results that it has.
 func Judge(ctx context.Context, r *executor.Result) {
 	r.Verdict = linearizability.Check(context.WithoutCancel(ctx), r.Params, r.History)
 	v := &r.Verdict
@@ -49,22 +49,26 @@ func Judge(ctx context.Context, r *executor.Result) {
 	}
 }
 
-// mayShareByDesign reports whether the lock may be meant to let two threads of a client hold it at
-// once, as far as the probe p can tell. A lock that is meant to do so shows it in the script Threads.
-// If it did not, two such threads in another script have met a bug, and advising the user to declare
-// the sharing would hide that bug. A history that was recorded elsewhere names no script, so nothing
-// is known about its lock.
+// mayShareByDesign reports whether the lock of the probe p may be designed to let two threads of a
+// client hold it at once. Only then should the user be advised to declare that sharing.
+//
+// A lock with that design shows the sharing in the script Threads, and its profile then says so. If
+// the profile does not, two such threads in any other script have met a bug, which the advice would
+// hide. A history that was recorded outside a probe names no script, so nothing is known about its
+// lock.
 func mayShareByDesign(p *script.Probe) bool {
 	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 
-// Shows reports whether the checked run r has a symptom of the given kind that is not undecided.
+// Shows reports whether the checked run r has a symptom of the given kind. Symptoms that the
+// checker has marked as Undecided do not count.
 func Shows(r *executor.Result, kind verdict.SymptomKind) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
 }
 
 // Stalled reports whether the host stalled so much during r that a correct lock may have lost a
-// lease: whether the stalls within some stretch of one ttl add up to more than limits.LongStall.
+// lease. That is the case if the stalls within some interval of one ttl add up to more than
+// limits.LongStall.
 func Stalled(r *executor.Result) bool {
 	p := &r.Params
 	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {

@@ -12,9 +12,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Mechanism is the name of a failure: its symptom, and the call and the kind of fault that are
-// blamed for it. Mechanisms are compared with ==, and begin the IDs of findings, so a change to a
-// mechanism makes users' baselines stale.
+// A Mechanism is the name of a failure. It consists of the symptom, the call that is blamed, and
+// the kind of fault that is blamed. Mechanisms are compared with ==. The ID of a finding begins
+// with its mechanism, so renaming a mechanism invalidates the entries in users' baselines.
 type Mechanism struct {
 	// Call is what is blamed: a kind of call such as "release", a step, a script, or one of the
 	// constants LockCall and ServerCall.
@@ -23,8 +23,8 @@ type Mechanism struct {
 	Trigger Trigger
 	// Symptom is the kind of the symptom.
 	Symptom verdict.SymptomKind
-	// Declare, if it is not zero, is a declaration that the lock has not made, and under which the
-	// symptom would not be a violation.
+	// Declare, if it is not zero, is what the subject could add to its contract so that the symptom
+	// would no longer be a violation.
 	Declare history.Contract
 }
 
@@ -36,8 +36,8 @@ const (
 	ServerCall = "server"
 )
 
-// ReuseSuffix follows the name of a script in Mechanism.Call if the harm showed only after the
-// script's last release, when a client took the lock again.
+// ReuseSuffix is appended to the name of a script in Mechanism.Call. It means that the harm showed
+// only after the script's last release, when a client took the lock again.
 const ReuseSuffix = "+" + script.StepReuse
 
 // A Trigger says how a fault disturbs a call. Many faults have the same trigger, because they look
@@ -67,7 +67,7 @@ const (
 	AfterFault Trigger = "after-fault"
 )
 
-// TriggerOf returns how the fault f disturbs a call if the clients react to it with r. It returns
+// TriggerOf returns how the fault f, together with the reaction r, disturbs a call. It returns
 // NoFault for the zero Fault.
 func TriggerOf(f fault.Fault, r script.Reaction) Trigger {
 	switch r {
@@ -90,7 +90,7 @@ func TriggerOf(f fault.Fault, r script.Reaction) Trigger {
 // Kind returns m as the kind of a finding, such as "release/late/two-holders".
 func (m Mechanism) Kind() string { return m.Call + "/" + string(m.Trigger) + "/" + string(m.Symptom) }
 
-// Undeclared reports whether a declaration would allow the symptom.
+// Undeclared reports whether the symptom would be allowed if the subject declared another contract.
 func (m Mechanism) Undeclared() bool { return m.Declare != history.Contract{} }
 
 // General reports whether m blames neither a call nor a kind of fault.
@@ -101,13 +101,14 @@ func (m Mechanism) SameCall(other Mechanism) bool {
 	return m.General() || other.General() || m.Call == other.Call
 }
 
-// ByContract returns the mechanism of a symptom that follows from what kind of lock the subject is,
-// and so does not depend on the call. That is a symptom which a declaration would allow, or which
-// the lock has no means to prevent. ok is false for any other symptom.
+// ByContract returns the mechanism of a symptom that follows from the kind of lock, and so does not
+// depend on the call. There are two such cases: another declared contract would allow the symptom,
+// or the lock has no means to prevent it. For any other symptom, ok is false.
 func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	f := r.Scenario.Probe.Fault
 	m = Mechanism{Call: LockCall, Trigger: AnyFault, Symptom: s.Kind, Declare: s.Declare}
-	// A strict run grades a limitation as a violation, but the symptom still says what the lock lacks.
+	// With --strict, a limitation is graded as a violation. It can still be recognized by s.Lacks,
+	// which names the ability that the lock would need to prevent it.
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case m.Undeclared():
@@ -140,19 +141,22 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 	return Mechanism{Call: cmp.Or(p.Point.Step, p.Script), Trigger: TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
 }
 
-// Grouping has the rules of grouping that differ between workloads. They concern only bugs, which
-// are the violations that no declaration would allow.
+// Grouping says how a workload's failures are grouped into findings. It concerns only bugs. A bug
+// is a violation that no declared contract would allow.
 type Grouping struct {
-	// IDPerProbe gives each probe that shows a bug an ID of its own, even if a simpler probe shows the
-	// same mechanism. It is for subjects of which so little is seen that only the fault tells their
-	// bugs apart. A baseline then does not accept the same symptom after another fault.
+	// IDPerProbe gives each probe that shows a bug an ID of its own, even if a simpler probe shows
+	// the same mechanism. It is for subjects whose calls cannot be seen, so that only the fault
+	// tells their bugs apart. A baseline that accepts a symptom after one fault then does not accept
+	// it after another.
 	IDPerProbe bool
-	// SameCause reports whether a bug with the mechanism m is listed under a finding with the same
-	// symptom whose probe is simpler. That shortens the report, but the bug keeps its ID. SameCause
-	// must not be nil.
+	// SameCause compares the mechanisms of two bugs with the same symptom. The second bug has the
+	// simpler probe. If SameCause returns true, the first bug is listed under the finding of the
+	// second. That shortens the report, but the first bug keeps its ID. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
-	// ByMechanismAlone makes SameCause the only judge of that. Otherwise the two probes are compared
-	// as well: a bug is also listed under a probe that differs only by a simpler reaction, and it is
-	// listed under a probe without a fault only if it makes all of that probe's unusual calls.
+	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another.
+	// Otherwise their probes are compared too, in two ways. A bug is also listed under a probe that
+	// differs from its own only by a simpler reaction. And it is listed under a probe without a
+	// fault only if its own probe makes all of that probe's unusual calls (see
+	// script.Sequence.Features).
 	ByMechanismAlone bool
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
-// Select makes every planned probe optional that no name in e.Only selects. It does nothing if e.Only
-// is empty. A workload calls it once, after it has added its probes.
+// Select marks a planned probe as optional unless some name in e.Only selects it. It does nothing
+// if e.Only is empty. A workload calls it once, after it has added its probes.
 //
-// lookUp returns the probes that a name selects; nil stands for e.LookUp. It is an error if a name
-// selects nothing, unless the run is incomplete, because the name may then be that of a step which
-// was not reached.
+// The function lookUp returns the probes that a name selects; nil stands for e.LookUp. Select
+// returns an error if a name selects nothing. It does not if e.Incomplete is set, because the name
+// may then belong to a step that was never reached.
 func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	if len(e.Only) == 0 {
 		return nil
@@ -38,11 +38,12 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	return nil
 }
 
-// LookUp returns the planned probe with the given name, or else all that the name Matches.
+// LookUp returns the planned probe with the given name. Failing that, it returns all planned probes
+// for which Matches is true.
 //
-// If there are none, the name may be that of a probe whose request is gone, as it may be after the
-// lock was fixed. LookUp then returns the probes with the same fault and reaction at the other
-// requests of that step, and says so in a note.
+// If there are none, the named probe may be aimed at a request that the lock no longer sends, for
+// example after a bug fix. LookUp then returns the probes with the same fault and reaction at the
+// other requests of that step, and says so in a note.
 func (e *Exploration) LookUp(name string) []Planned {
 	if x := e.Find(name); x != nil {
 		return []Planned{x}
@@ -68,8 +69,8 @@ func SplitName(name string) (step, variant string) {
 	return step, variant
 }
 
-// Matches reports whether name is the beginning of the name of p, or is the name of p's fault, of
-// its reaction, or of both, as in "partition/long".
+// Matches reports whether the given name selects the probe p. The name may be a prefix of the
+// probe's name. It may also name the probe's fault, its reaction, or both, as in "partition/long".
 func Matches(p script.Probe, name string) bool {
 	effect := p.FaultName()
 	reaction := string(p.Reaction)

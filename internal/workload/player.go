@@ -22,12 +22,14 @@ type Player interface {
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the lane that a probe needs.
 	Lane(script.Probe) Lane
-	// Workers returns how many probes like s.Probe may run side by side against a real server, if
-	// their clients are placed as at says.
+	// Workers returns how many probes like s.Probe may run side by side against a real server. The
+	// placement says which of their clients get new processes.
 	Workers(s scenario.Scenario, at executor.Placement) int
-	// Isolated reports whether every probe starts a real server and new processes of its own. Such a
-	// player must itself delay a probe while the host is busy, because it is given all of its
-	// Workers at once. Other players begin with a few probes, and get more as those run smoothly.
+	// Isolated reports whether every probe starts a real server and new processes of its own.
+	//
+	// Package explore starts only a few probes of an ordinary player at first, and more as those run
+	// smoothly. For an isolated player, it at once starts as many probes as Workers allows. An
+	// isolated player must therefore delay each probe itself while the host is busy.
 	Isolated() bool
 	// StopIdle stops the clients that earlier probes have left for reuse.
 	StopIdle()
@@ -41,16 +43,17 @@ type Setting struct {
 	Subject subjects.Subject
 	// Backend is the name of the backend on which the probes run.
 	Backend string
-	// Backends contains that backend, unless it is simulated.
+	// Backends lists the available real backends. It includes Backend, unless Backend is simulated.
 	Backends []backend.Kind
 	// Busy reports whether the host has no CPU time to spare. It is not safe for concurrent use.
 	Busy func() bool
 }
 
-// An Assignment says which probe to play, and beside how many others. It is all that a worker in
-// another process is told about a probe.
+// An Assignment says which probe to play, and under which conditions. A worker, which is another
+// process that plays probes, is told nothing else about a probe.
 type Assignment struct {
-	// Subject is the name of the victim's subject. It is set only for a worker in another process.
+	// Subject is the name of the subject under test. It is set only for a worker, which may serve
+	// several subjects.
 	Subject string
 	// Probe is the probe to play.
 	Probe script.Probe
@@ -58,14 +61,15 @@ type Assignment struct {
 	Placement executor.Placement
 	// Lane is the lane in which the probe runs.
 	Lane Lane
-	// Retries counts the earlier runs of the probe that decided nothing. Each halves the number of
-	// probes beside which this one may run, because their load may have been the reason.
+	// Retries counts the earlier runs of the probe that decided nothing. Each retry halves the
+	// number of probes that may run beside this one, because a busy host may have spoiled the
+	// earlier runs.
 	Retries int
 	// Samples is 0, unless the run is part of a measurement. It is then the number of runs in that
 	// measurement.
 	Samples int
 	// TriesSharing asks the player not to play the probe, but to try out whether the clients of
-	// different probes can share processes. Play then returns no record, and a nil error means that
+	// different probes can share processes. Play then returns no result, and a nil error means that
 	// they can. A player gets such an assignment only if its own workload asks for it.
 	TriesSharing bool
 }
@@ -74,8 +78,8 @@ type Assignment struct {
 // probes run side by side.
 type Lane int
 
-// The lanes. The probes from LongLane on are slow, so a finding is announced without waiting for
-// them.
+// The lanes. The probes of LongLane and of the lanes below it in this list are slow, so package
+// explore announces a finding without waiting for them.
 const (
 	// MainLane is for the probes that need nothing special.
 	MainLane Lane = iota
@@ -83,8 +87,8 @@ const (
 	ProcessLane
 	// LongLane is for the probes that last for many leases.
 	LongLane
-	// ServerLane is for the probes that disturb a server which only this lane uses. They run one at
-	// a time.
+	// ServerLane is for the probes that disturb their server, if the lane has a separate server for
+	// them. They run one at a time.
 	ServerLane
 	// AloneLane is for the probes that take all CPU time, or disturb the server that all probes
 	// share. No probe of another lane runs beside them.
@@ -94,21 +98,24 @@ const (
 )
 
 const (
-	// WorkersPerCPU is how many probes with a lease of one second can run on one CPU against a real
-	// server, if their clients have processes of their own. Such probes mostly wait.
+	// WorkersPerCPU is how many probes can run side by side on one CPU. The number is for a real
+	// server, a lease of one second, and a process for each client. Such probes spend most of their
+	// time waiting.
 	WorkersPerCPU = 8
 	// MaxWorkers is the most probes that run side by side on one server. It bounds the connections
 	// to that server.
 	MaxWorkers = 96
 )
 
-// ErrNoServer is the answer to Assignment.TriesSharing for a backend without a server. Clients
-// cannot share a process then, because only the end of its process looks like a client's crash.
+// ErrNoServer is the answer to Assignment.TriesSharing for a backend without a server. With a
+// server, the crash of one client in a shared process is imitated by cutting that client's
+// connections. Without a server there are no connections to cut, so each client needs a process of
+// its own that can be killed.
 var ErrNoServer = errors.New("the backend has no server")
 
-// ErrWrongKind is wrapped by an error of Player.Play which shows that the subject is not of the
-// workload's kind, for example because the replicas of an application have no leader. It ends the
-// run without a summary, because the findings so far rest on a wrong assumption.
+// ErrWrongKind means that the subject is not of the workload's kind, for example because the
+// replicas of an application have no leader. If an error of Player.Play wraps it, the whole
+// exploration ends. No findings are reported, because they would rest on a wrong assumption.
 var ErrWrongKind = errors.New("the subject is of another kind")
 
 // WrongKind returns an error with the text of err that wraps both err and ErrWrongKind.

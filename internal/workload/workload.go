@@ -4,11 +4,14 @@
 // each in a folder of its own. Package explore does the rest in the same way for all of them: it
 // orders and repeats the probes, and shrinks and groups their failures.
 //
-// A probe (script.Probe) describes one short run with up to two faults. The profile
-// (history.Profile) is what has been measured about the subject, such as the length of its lease.
-// A symptom (verdict.Symptom) is something wrong that the checker has found in the history of a run.
+// A probe (script.Probe) describes one short run with up to two faults. An exploration is the whole
+// test of one subject, and consists of many runs. In this package, the plan is the list of an
+// exploration's probes. The profile (history.Profile) is what has been measured about the subject,
+// such as the length of its lease. A symptom (verdict.Symptom) is something wrong that the checker
+// has found in the history of a run.
 //
-// Begin reading at [Workload], and go on with [Exploration], through which a workload drives a run.
+// Begin reading at [Workload], and go on with [Exploration], through which a workload has its
+// probes run.
 //
 // # Adding a workload
 //
@@ -25,9 +28,9 @@
 // A workload that measures nothing leaves the profile zero. The checker then takes the lock for one
 // whose lease lasts for the ttl, is not renewed, and has no loss signal.
 //
-// Code that plays a probe only acts and records, and never decides a verdict. To keep it so, only
-// the files workload.go, plan*.go and name*.go of a workload may import this package or read
-// verdicts, which tools/archtest checks.
+// Code that plays a probe only acts and records, and never decides a verdict. Therefore only the
+// files workload.go, plan*.go and name*.go of a workload may import this package or read verdicts.
+// A test in tools/archtest enforces that restriction.
 package workload
 
 import (
@@ -43,31 +46,34 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Workload tests one kind of subject. It has no state, so one value serves all runs.
+// A Workload tests one kind of subject. It has no state, so one value serves all explorations.
 type Workload interface {
-	// Kind returns the kind of the workload's runs, by which a recorded run finds its workload.
+	// Kind returns the kind of the workload's runs. The kind is recorded with each run, so that the
+	// run's workload can be found later.
 	Kind() history.Kind
-	// Takes reports whether the workload is the one for a subject.
+	// Takes reports whether the workload can test the given subject.
 	Takes(subjects.Subject) bool
-	// Prepare adds what the workload needs to s, the scenario that all probes of the subject share.
+	// Prepare adds the workload's own settings to the scenario s. All probes of the subject share
+	// that scenario.
 	Prepare(subject subjects.Subject, s *scenario.Scenario)
 
 	// NewPlayer returns a player for the probes of a subject. The caller must close it.
 	NewPlayer(Setting) Player
-	// Explore measures the subject of e, plans its probes, and has e run them. It returns the
-	// errors of e's methods as they are.
+	// Explore measures the subject of e, plans its probes, and has e run them. If a method of e
+	// fails, Explore returns that error unchanged.
 	Explore(ctx context.Context, e *Exploration) error
 
 	Namer
 }
 
-// A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and a
-// finding is a group of failures that are taken for the same problem.
+// A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and
+// a finding is a group of failures that are considered to be the same problem.
 type Namer interface {
 	// Name returns the mechanism of the symptom s of the run r.
 	Name(r *executor.Result, s verdict.Symptom) Mechanism
-	// Describe returns the title of a finding that has shrunk to the symptom s of the run r, and
-	// advice on what to do about it. The advice is empty if the title makes that plain.
+	// Describe returns the title of a finding, and advice on what to do about it. The run r is the
+	// simplest one that shows the finding, and s is its symptom. The advice is empty if the title
+	// already makes the remedy plain.
 	Describe(r *executor.Result, s verdict.Symptom) (title, advice string)
 	// Grouping returns the rules by which the workload's failures are grouped into findings.
 	Grouping() Grouping
@@ -80,8 +86,8 @@ type Defaults struct{}
 // Prepare leaves the scenario as it is.
 func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
 
-// Name blames the fault of the probe and the step in which the fault began, unless the symptom
-// follows from the subject's contract.
+// Name blames the fault of the probe and the step in which the fault began. A symptom that follows
+// from the subject's contract is named by ByContract instead.
 func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 	if m, ok := ByContract(r, s); ok {
 		return m
@@ -95,7 +101,7 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 	return words.Title, words.Advice
 }
 
-// Grouping takes two bugs for the same if they are blamed on the same call.
+// Grouping treats two bugs as the same if they are blamed on the same call.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the record, as Player.Play does.
