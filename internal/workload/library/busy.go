@@ -16,9 +16,10 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// whileBusy runs call while the victim has a try of another lock in flight. The request of the try
-// is delayed and occupies its connection, so a pool must use another connection for call. The delay
-// is recorded in the history as a fault, because it may make a request time out.
+// whileBusy runs the given function, which makes one call, while the victim has a try of another
+// lock in flight. The request of the try is delayed and occupies its connection, so a pool must use
+// a second connection for the call. The delay is recorded in the history as a fault, because it may
+// make a request time out.
 func (p *player) whileBusy(call func()) {
 	// Warm up first, so that the delay does not hit a request of the warm-up.
 	p.warmUp()
@@ -38,18 +39,19 @@ func (p *player) whileBusy(call func()) {
 		p.fail(err)
 		return
 	}
-	// The try is of a new lock. A sequence uses the locks 0 and 1 for its own calls.
+	// Try a lock that has not been used yet. The indexes 0 and 1 are reserved for the sequence's own
+	// calls.
 	other := p.startOn(max(2, len(p.locks)), victim, trying)
 	p.await(p.brief(), func() bool { return delayed.Load() || !waiting(other) })
 	p.wasBusy = true
 	since := p.Now()
-	// A second task ends the delay, because call may be stuck behind the delayed request.
+	// A second goroutine ends the delay, because the call may be stuck behind the delayed request.
 	join := p.Go(func() {
 		p.awaitOvertaking(since, returned.Load)
 		err = end()
 		p.Await(p.Expiry, none(waiting, other))
 		if holding(other) {
-			// The lease may occupy the connection for which call is waiting.
+			// Release the other lock, because its lease may occupy the connection that the call needs.
 			other.Call(history.OpRelease)
 		}
 	})
@@ -62,10 +64,11 @@ func (p *player) whileBusy(call func()) {
 	p.release(other)
 }
 
-// awaitOvertaking waits until returned reports that the victim's call has returned. The call began
-// at the time since, while an earlier request was delayed. In a client with a single connection or
-// thread, the call cannot return during the delay, so the wait is short. It is repeated once if a
-// later request has reached the server, because the call is then making progress.
+// awaitOvertaking waits briefly for a call of the victim to return while an earlier request is
+// delayed. The first argument is the time at which the call began, and the second reports whether
+// the call is over. In a client with a single connection or thread, the call cannot return during
+// the delay, so the wait is short. The wait is repeated once if a later request has reached the
+// server, because the call is then making progress.
 func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
 	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {

@@ -1,8 +1,8 @@
 package library
 
 // This file has the calls that the clients make, and the waits for their results. An acquire is an
-// *executor.Acquisition, which also stands for the lease once the lock is granted. All methods do
-// nothing once the player has halted; see player.
+// *executor.Acquisition, which also stands for the lease once the lock is granted. The calls and
+// waits do nothing while the player is halted; see the type player.
 
 import (
 	"time"
@@ -17,8 +17,9 @@ import (
 // The options of an exclusive acquire that waits for the lock, and of one that only tries it.
 var blocking, trying = subject.Options{}, subject.Options{Try: true}
 
-// startOn makes a client begin an acquire, and returns without waiting for the result. lock is an
-// index into p.locks, which grows as needed. startOn returns nil if the player has halted.
+// startOn makes a client begin an acquire, and returns without waiting for the result. The argument
+// lock is an index into p.locks, which grows as needed. startOn returns nil if the player has
+// halted.
 func (p *player) startOn(lock, client int, o subject.Options) *executor.Acquisition {
 	if client == victim {
 		p.warmUp()
@@ -43,8 +44,8 @@ func (p *player) start(client int, o subject.Options) *executor.Acquisition {
 	return p.startOn(0, client, o)
 }
 
-// startAs is like start, for a holder of a sequence. It remembers the acquire, so that the holder's
-// later calls, such as a release, are made on it.
+// startAs is like start, for one of the threads that a sequence names, such as A or B. It remembers
+// the acquire, so that the thread's later calls, such as a release, apply to that acquire.
 func (p *player) startAs(h script.Holder, o subject.Options) *executor.Acquisition {
 	a := p.start(h.Role(), o)
 	if a != nil {
@@ -53,11 +54,13 @@ func (p *player) startAs(h script.Holder, o subject.Options) *executor.Acquisiti
 	return a
 }
 
-// rival returns the contender's latest acquire as the holder script.B, or nil if there is none.
+// rival returns the latest acquire that the contender has begun through startAs, or nil if there is
+// none.
 func (p *player) rival() *executor.Acquisition { return p.holders[script.B] }
 
 // warmUp lets a victim that was restarted acquire and release a separate lock once, so that the new
-// process is connected before its calls are timed. It does nothing for any other victim.
+// process is connected before its calls are timed. It does nothing unless the victim has been
+// restarted since its last warm-up.
 func (p *player) warmUp() {
 	if p.cold && !p.halted() {
 		p.cold = false
@@ -80,9 +83,10 @@ func (p *player) try(client int) *executor.Acquisition {
 	return a
 }
 
-// insist waits until one acquire of the set is granted, or left returns no more time. Meanwhile
-// each blocking acquire that fails is repeated, as an application would repeat it. insist returns
-// false if the time ran out, or the player halted, while acquires were still waiting.
+// insist waits until one acquire of the set is granted, or the time runs out. The function left
+// tells how much time remains. Meanwhile each blocking acquire that fails is repeated, as an
+// application would repeat it. insist returns false if the time ran out, or the player halted,
+// while acquires were still waiting.
 func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
@@ -109,9 +113,9 @@ func (p *player) awaitGrant(set ...*executor.Acquisition) {
 // grant, because the holder may rightly have kept the lock.
 func (p *player) awaitTakeover(set ...*executor.Acquisition) { p.insist(p.Timer(p.Expiry), set...) }
 
-// awaitQueued waits briefly until the acquire a has returned, or has become a waiter for the lock.
-// Both of its waits may run out, because a waiter need not poll, and may send nothing at all if it
-// waits for a mutex inside its own process.
+// awaitQueued waits briefly until the acquire has returned, or has become a waiter for the lock. It
+// recognizes a waiter by its requests, but goes on after a short time without them. A waiter need
+// not poll, and sends nothing at all if it waits for a mutex inside its own process.
 func (p *player) awaitQueued(a *executor.Acquisition) {
 	// Wait for the first request.
 	p.await(p.brief(), func() bool {
@@ -177,9 +181,9 @@ func (p *player) releaseWithin(limit time.Duration, set ...*executor.Acquisition
 	}
 }
 
-// end cancels the acquire a if it is waiting, and releases its lease if it has one. An acquire may
+// end cancels the acquire if it is waiting, and releases its lease if it has one. An acquire may
 // need both, because the grant can win the race with the cancellation. After each of the two calls,
-// end calls finish to wait for the result.
+// end calls the function finish to wait for the result.
 func (p *player) end(a *executor.Acquisition, finish func()) {
 	if !p.halted() && waiting(a) {
 		a.Cancel()
@@ -188,10 +192,13 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	if p.halted() || !open(a) {
 		return
 	}
-	// Query the lease before the release, for two reasons. The history then shows whether the
-	// holder knew of a loss. And a paused process does not answer, so no release is recorded until
-	// the process runs again. The query is left out in the step at which faults are aimed, until
-	// the fault has fired, because its requests would be counted as those of the release.
+	// Query the lease before the release, for two reasons. The history then shows whether the holder
+	// knew of a loss. And a paused process does not answer, so no release is recorded until the
+	// process runs again.
+	//
+	// In the step at which faults are aimed, the query is left out until the fault has fired. The
+	// fault is aimed at the nth request of the release, and the query's requests would disturb that
+	// count.
 	if !p.inFaultStep || p.first.fired() {
 		a.Call(history.OpAsk)
 	}
@@ -199,9 +206,10 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	finish()
 }
 
-// fill lets the clients without a role hold all permits of a semaphore but one, so that the scripts
-// can treat the semaphore as a mutex. A later call replaces their leases if those are fixed,
-// because they would otherwise expire and free more permits. A mutex has no clients without a role.
+// fill lets extra clients, which have none of the three roles, take all permits of a semaphore but
+// one. The scripts can then treat the semaphore as a mutex. If leases are fixed, calling fill again
+// replaces them with new ones, because their expiry would free more permits. For a mutex there are
+// no extra clients, and fill does nothing.
 func (p *player) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return

@@ -9,13 +9,14 @@
 // A probe has three clients, each with a role:
 //
 //   - The victim is the client under test. A fault hits either the victim or the store.
-//   - The contender competes with the victim for the lock. Its acquire is called the rival.
+//   - The contender competes with the victim for the lock. The contender's acquire is called the
+//     rival.
 //   - The observer tries the lock. A try that must be refused is called a challenge.
 //
-// The clients play a script until the fault fires. Two other parts then replace the rest of the
-// script. The reaction is what the clients do while the fault lasts. The recovery follows the fault,
-// and tests that the lock and the victim still work. It may begin with a continuation, a few
-// generated calls that act on whatever the fault has left behind.
+// The clients play a script until the fault fires. The reaction and the recovery then replace the
+// rest of the script. The reaction is what the clients do while the fault lasts. The recovery
+// follows the fault, and tests that the lock and the victim still work. The recovery may begin with
+// a continuation, a few generated calls that act on whatever the fault has left behind.
 //
 //	           script   reaction                        recovery
 //	victim     --call--X fault ............| continuation | retry, release |         | reuse
@@ -24,12 +25,23 @@
 //
 // Some further terms:
 //
-//   - A step is a named part of a probe, whose time and requests are recorded.
-//   - The first lock is the one under test. A few scripts also use others.
+//   - A step is a named part of a probe. The time and the requests of each step are recorded.
+//   - A sequence is a generated script, such as "A.acquire+B.wait+A.release". Its holders are the
+//     threads that make its calls: A and A2 in the victim, B in the contender, and C in the
+//     observer.
+//   - The player is the object that plays one probe. It halts when a fault fires or the probe is
+//     aborted: its calls and waits then do nothing, so that the rest of the script is left out.
+//   - The Driver (executor.Driver) makes the player's calls, injects its faults, and has the clock.
+//   - A fault is armed from when it is injected until it is ended, even if it has not fired yet.
+//   - The first lock is the one under test. A few scripts also use other locks.
 //   - A lease is fixed if the library does not renew it in the background.
 //   - A lease is stale if it has ended, and its holder has not released it.
 //   - A loss signal is a library's way to tell a holder that it has lost its lease.
 //   - A period is how long the lock may stay with a holder that has gone.
+//   - A session is a client's registration with the store, which heartbeats keep alive. In some
+//     libraries, all leases of a client end when its session expires.
+//   - The plan is the list of a lock's probes. A sample is a run without faults from which the lock
+//     is measured or probes are planned.
 //
 // To see how one probe is played, begin at Play in play.go, and at the type player. The scripts are
 // in sequence.go and scripts.go, the reactions in reactions.go, and the recovery in recovery.go. To

@@ -1,7 +1,7 @@
 package library
 
 // This file begins and ends the faults of a probe. A fault is first armed. It then fires, either at
-// once or at the request at which it is aimed, and lasts until the player ends it.
+// once or when the victim sends a chosen request, and lasts until the player ends it.
 
 import (
 	"github.com/lockproof/lockproof/fault"
@@ -20,8 +20,8 @@ func (p *player) faultStep(name string, body func()) {
 		p.arm(&p.first)
 		body()
 		if p.fault.armed() {
-			// The library may send the request at which the fault is aimed only after its call has
-			// returned.
+			// The fault may be aimed at a request that the library sends only after its call has
+			// returned, so wait a little.
 			p.sleep(p.brief())
 		}
 		p.inFaultStep = false
@@ -85,9 +85,9 @@ func (p *player) heal() {
 	}
 }
 
-// crash kills the process of a role, and starts a new one. The contender's or observer's new
-// process is warmed up at once. The victim's is warmed up only before its next acquire, because a
-// script may be timing the expiry of the lease that the victim has left behind.
+// crash kills the process of a role, and starts a new one. The new process of the contender or the
+// observer is warmed up at once. The victim's warm-up is put off until its next acquire. It would
+// otherwise delay a script that is timing the expiry of the victim's old lease.
 func (p *player) crash(role int) {
 	if p.halted() {
 		return

@@ -28,8 +28,9 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return lockMechanism(r, s)
 }
 
-// Grouping takes two bugs for the same if they are blamed on the same call. The retry and the reuse
-// that follow a fault count as one call, because both ask for the client's next lease.
+// Grouping treats two bugs as the same if they are blamed on the same call. Two steps of the
+// recovery, script.StepRetry and script.StepReuse, count as one call. In both, the victim acquires
+// its next lease after the fault.
 func (Workload) Grouping() workload.Grouping {
 	nextLease := func(m workload.Mechanism) bool { return m.Call == script.StepRetry || m.Call == script.StepReuse }
 	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
@@ -46,7 +47,8 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	harmful := harmfulStep(r, s)
 	switch {
 	case s.Kind == verdict.LeaseDropped && p.Fault.Effect == fault.ConflictReply:
-		// The effect is named, because a library may handle a conflict differently from other errors.
+		// The trigger names the exact fault, because a library may handle a conflict differently from
+		// other errors.
 		m.Call = workload.LockCall
 		m.Trigger = workload.Trigger(fault.ConflictReply)
 	case symptomtext.Describe(s.Kind).NamesCause:
@@ -64,7 +66,7 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Call = string(script.Renewing)
 		m.Trigger = workload.AnyFault
 	case m.Trigger == workload.ClockSkew && !p.HasSecond() && !followsLateRelease(r.History, s.At):
-		// A wrong clock lasts through all calls.
+		// A wrong clock affects all later calls, so no single call is blamed.
 		m.Call = workload.LockCall
 	case harmful == script.StepLateRelease:
 		m.Call = string(script.Releasing)
@@ -89,9 +91,10 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // harmfulStep returns the step that ended a valid lease, or "" if the symptom s is of another kind
 // or no step is to blame.
 //
-// After its fault, every probe goes on with a retry, a late release and a reuse of the lock, and
-// shrinking cannot drop those steps. If one of them does the harm, any fault leads to it, so the
-// step is blamed instead of the fault.
+// After its fault, every probe goes on with the steps of the recovery: the victim tries the lock
+// again, releases its ended lease, and later uses the lock once more. Shrinking cannot drop those
+// steps. If one of them does the harm, many different faults lead to that harm, so the step is
+// blamed instead of the fault.
 func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	step := workload.StepAt(r, s.At)
 	released := func(e history.Event) bool {
@@ -104,18 +107,20 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 		return script.StepLateRelease
 	case step.Step != script.StepLateRelease:
 	case !slices.ContainsFunc(r.History, released):
-		// The step has not released anything yet. Its query of the lease has only shown earlier harm.
+		// The step has not released anything yet. It has only queried the lease, and so revealed harm
+		// that was done earlier.
 		return ""
 	case s.Kind == verdict.TwoHolders && s.Client == script.Victim:
-		// The victim is the second holder, so the grant of its retry has arrived only now.
+		// The victim is the second holder, but a release grants nothing. So the grant belongs to the
+		// victim's earlier retry, and has arrived only now.
 		return script.StepRetry
 	}
 	return step.Step
 }
 
-// followsLateRelease reports whether a late release has succeeded since the client that holds the
-// lock at the given time was granted it. A late release is the release of an earlier lease that had
-// already expired.
+// followsLateRelease reports whether a late release has succeeded during the exclusive hold that is
+// current at the given time. Only releases before that time count. A late release is the release of
+// an earlier lease that had already expired.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
 	expired := map[int64]bool{} // by grant

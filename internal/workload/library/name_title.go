@@ -18,7 +18,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Describe returns the title of a finding that has shrunk to the symptom s of r, and what to do about it.
+// Describe returns the title of a finding, and advice on what to do about it. The run r is the
+// simplest one that shows the finding, and s is its symptom.
 func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	p := *r.Scenario.Probe
 	m := w.Name(r, s)
@@ -29,8 +30,8 @@ func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice
 	return titleOf(m, p), adviceOn(m, p, s.Grade)
 }
 
-// titleOf returns the title of a finding with the mechanism m that has shrunk to the probe p. Most
-// titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
+// titleOf returns the title of a finding, given its mechanism m and the simplest probe p that shows
+// it. Most titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
 func titleOf(m workload.Mechanism, p script.Probe) string {
 	words := symptomtext.Describe(m.Symptom)
 	cause := faultinfo.Noun(p.Fault)
@@ -67,8 +68,8 @@ func placeOf(p script.Probe) string {
 	return "in the " + string(p.FindStep().Call)
 }
 
-// causeIn returns a noun for the last feature of calls, which is the last thing that they do beyond
-// acquiring, holding and releasing. It returns "" if there is none.
+// causeIn returns a noun phrase for the last feature of the sequence, or "" if it has none. A
+// feature is anything that a sequence does beyond acquiring, holding and releasing.
 func causeIn(calls script.Sequence) string {
 	features := calls.Features()
 	if len(features) == 0 {
@@ -78,7 +79,7 @@ func causeIn(calls script.Sequence) string {
 	return cmp.Or(causes[last], "a "+last)
 }
 
-// causes has a noun for each feature of scripts whose own name is not one.
+// causes has a noun phrase for each feature whose name cannot be used as a noun in a title.
 var causes = map[string]string{
 	script.FeatureThread:    "a second thread",
 	script.FeatureShared:    "a shared acquire",
@@ -93,8 +94,8 @@ var causes = map[string]string{
 	script.VerbClose:        "closing a client",
 }
 
-// titles has the title of each kind of finding whose cause is neither its probe's script nor its
-// fault.
+// titles has fixed titles, by kind of finding. The cause of these findings is neither the probe's
+// script nor its fault, so titleOf cannot build a title from either.
 var titles = map[string]string{
 	"release/late/two-holders": "A late release removes the next holder's lock",
 	"release/late/lease-lost":  "A late release ends the next holder's lease",
@@ -106,8 +107,8 @@ var titles = map[string]string{
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }
 
-// optional has the calls that a correct library may refuse. It maps each to the ability with which
-// an adapter lets scripts make that call.
+// optional has the calls that a correct library may refuse. It maps each call to the ability that
+// an adapter declares if scripts may make that call.
 var optional = map[string]protocol.Capability{
 	script.VerbReenter:     protocol.CanReenter,
 	script.VerbReadInWrite: protocol.CanReadInWrite,

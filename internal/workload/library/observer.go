@@ -2,7 +2,7 @@ package library
 
 // This file has the tests that the observer makes. A challenge is a try of a lock that should be
 // held: a correct lock refuses it, and a grant shows two holders in the history. tryFor and
-// acquireFor test the opposite, that a lock which should be free can be had.
+// acquireFor test the opposite, that a lock which should be free can be acquired.
 
 import (
 	"time"
@@ -15,9 +15,9 @@ import (
 // tooSlow is the reason to skip a probe in which a lease expired before it could be challenged.
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
 
-// challenge lets the observer try the first lock, and release it if it is granted. holders are the
-// acquires whose leases should keep the observer out. If one of these leases has expired by then,
-// the try proves nothing, and the probe is marked as skipped.
+// challenge lets the observer try the first lock, and release it if it is granted. The arguments
+// are the acquires whose leases should keep the observer out. If one of these leases has expired by
+// then, the try proves nothing, and the probe is marked as skipped.
 func (p *player) challenge(holders ...*executor.Acquisition) {
 	p.release(p.try(observer))
 	if !p.halted() && some(p.outlived, holders) {
@@ -52,8 +52,8 @@ func (p *player) challengeAll() {
 }
 
 // keep tests that the leases of the set exclude the observer, and then releases them. If the
-// library sends renewals, keep challenges the leases again when they would have expired without
-// those.
+// library sends renewals, keep first challenges the leases a second time, when they would have
+// expired without renewals.
 func (p *player) keep(set ...*executor.Acquisition) {
 	p.challenge(set...)
 	if p.probe.Profile.RenewEvery > 0 {
@@ -93,9 +93,9 @@ func (p *player) acquireFor(limit time.Duration) {
 	p.release(a)
 }
 
-// awaitSilence waits until the victim has stopped sending requests for the first lock, or for long
-// enough that the history shows that it does not stop. A library that goes on renewing or polling
-// after its release has leaked a background task.
+// awaitSilence waits until the victim has stopped sending requests for the first lock, or until the
+// checker's limit for that has passed. A library that goes on renewing or polling after its release
+// has leaked a background thread.
 func (p *player) awaitSilence() {
 	p.sleep(p.gap())
 	p.await(timing.Beyond(p.Silence), p.silent)

@@ -1,8 +1,10 @@
 package library
 
-// This file has the course of a library's exploration. The lock is measured first (plan_measure.go).
-// Its scripts are then run without faults, and every fault is planned at every request that they
-// send (plan_steps.go). The results of those probes lead to further ones (plan_followup.go).
+// This file has the stages in which a library is explored. The lock is measured first
+// (plan_measure.go). Its scripts are then run without faults, and every fault is planned at every
+// request that they send (plan_steps.go). The results of those probes lead to follow-ups
+// (plan_followup.go). A follow-up repeats a probe, called its parent, and adds a continuation or a
+// second fault.
 
 import (
 	"context"
@@ -32,8 +34,9 @@ type planner struct {
 	// idleOps has the operations that a client sends while it neither holds nor wants a lock, such
 	// as the heartbeats of a session.
 	idleOps map[string]bool
-	// laterRenewals has an element for each sample of a long hold with renewals: the holder's requests
-	// after its first lease. Earlier requests are left out, because they may be the end of its acquire.
+	// laterRenewals has an element for each sample of script.Hold in which the holder renewed. The
+	// element has the requests that the holder sent after the first ttl of the hold. Earlier
+	// requests are left out, because they may still belong to the acquire.
 	laterRenewals [][]wire.Request
 	// scriptOf maps the name of each step, as in the names of probes, to the script that has the step.
 	scriptOf map[string]string
@@ -41,8 +44,9 @@ type planner struct {
 	followed []string
 	// continued has the outcomes of faults whose continuations have been planned.
 	continued map[outcome]bool
-	// covered has the requests that need no second fault, because they are also sent without a fault
-	// or have their second faults already. A key is an operation, or names the retry of one.
+	// covered has the kinds of requests at which no further second fault is planned. Either they are
+	// also sent in runs without a fault, or their second faults are planned already. A key is the
+	// name of an operation, or a text such as "retry of SET in acquire".
 	covered map[string]bool
 }
 
@@ -60,8 +64,8 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	acquire, err := e.planFirstProbes(ctx)
-	// A shared process may fail only now, for example because a client that was dropped still runs in
-	// it. Start over with a process for each client.
+	// A shared process may fail although the trial in e.place succeeded, for example because the
+	// client of an earlier probe is still running in it. Start over with a process for each client.
 	if workload.IsProgramError(err) && e.Placement == executor.Shared {
 		e.startOver()
 		e.Note(cannotShare + err.Error())
@@ -76,7 +80,8 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	// Plan the follow-ups as soon as their parents have run, while other probes still keep the host
-	// busy. The second round is for the parents that were decided only by a retry.
+	// busy. The loop's second round is for the parents whose first run was inconclusive and had to
+	// be repeated.
 	if err := e.RunWhile(ctx, func(x workload.Planned) bool { return x.Pending() && mayBeFollowed(x.Probe()) }); err != nil {
 		return err
 	}
@@ -132,11 +137,12 @@ func (e *planner) place(ctx context.Context) error {
 const cannotShare = "clients of this adapter cannot share a process, which is slower: "
 
 // discoverLossSignal notices that the lock has a loss signal although the subject did not declare
-// one. The probes in which a stale holder was excused for the lack of a signal then start over,
-// because that holder should have been told.
+// one. The checker has so far excused holders that went on believing in an ended lease, because the
+// lock seemed unable to tell them. The probes with such a holder start over, so that they are
+// judged without that excuse.
 //
-// It does nothing if two subjects are tested together, because the signal of one subject says nothing
-// about the other.
+// It does nothing if the clients run two different subjects (see Scenario.OtherSubject), because
+// the signal of one subject says nothing about the other.
 func (e *planner) discoverLossSignal() {
 	told := func(x workload.Planned) bool { return x.Ran() && signalsLoss(x.Result().History) }
 	if e.Profile.LossSignal || e.Scenario.OtherSubject != "" || !slices.ContainsFunc(e.Plan(), told) {
@@ -175,8 +181,8 @@ func (e *planner) warnOfLongLease() {
 // typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
 const typicalProbes = 600
 
-// estimate returns roughly how long the given number of probes take, if workers of them run side by
-// side.
+// estimate returns roughly how long the given number of probes take. The argument workers is how
+// many run side by side.
 func estimate(lease time.Duration, probes, workers int) string {
 	return (timing.LibraryProbe(lease) * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }

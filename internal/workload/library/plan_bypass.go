@@ -1,8 +1,8 @@
 package library
 
-// This file checks that the lock really goes through the proxy. If it reaches its server in some
-// other way, or uses another server, no fault hits it, and every probe would pass without testing
-// anything.
+// This file checks that the lock really goes through the proxy. The lock might reach its server in
+// some other way, or use another server. No fault would then hit the lock, and every probe would
+// pass without testing anything.
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ import (
 )
 
 // checkProxied returns an error if the lock does not depend on the requests that the proxy sees.
-// points are the requests of a plain acquire.
+// The argument points lists the requests of an acquire of a free lock.
 //
 // It plays two probes. In one, the first request of the victim's acquire is held back, so the
 // contender must find the lock free. In the other, the last request is applied and only its reply is
@@ -51,9 +51,10 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
-		// A grant to the contender proves nothing once the victim's request may have timed out,
-		// because the victim may then have undone its acquire. If the grant was that late only
-		// because the host stalled, try again.
+		// In the second probe, a prompt grant to the contender shows that the proxy is bypassed. A
+		// late grant proves nothing, because the victim's request may have timed out, and the victim
+		// may then have undone its acquire. If the grant was late only because the host stalled, try
+		// again.
 		last := results[1]
 		from, to, overtaken := overtakenUnseen(last)
 		prompt := timing.BeforeTimeout(last.Params.RequestTimeout)
@@ -68,9 +69,10 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 	return nil
 }
 
-// bypassed returns the error for a lock that does not depend on its requests. A lock that has two
-// holders even without faults may only seem not to. For such a lock, bypassed returns nil and marks
-// the run as incomplete, so that the two holders are reported.
+// bypassed returns the error for a lock that seems to bypass the proxy. But a lock that has two
+// holders even without faults fails the same test, although it may use the proxy. For such a lock,
+// bypassed returns nil and marks the exploration as incomplete, so that the two holders are
+// reported.
 func (e *planner) bypassed() error {
 	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
 		e.Incomplete = executor.ErrBypassed.Error()
@@ -101,7 +103,7 @@ func takenUnseen(r *executor.Result) bool {
 }
 
 // overtakenUnseen reports whether the contender was granted the lock while the victim's last reply
-// was held back, although the run has no violation. from is the time of the fault, and to is the
+// was held back, although the run has no violation. It also returns the time of the fault and the
 // time of that grant.
 func overtakenUnseen(r *executor.Result) (from, to time.Duration, ok bool) {
 	rival := firstReturn(r, script.Contender)

@@ -1,9 +1,9 @@
 package library
 
-// This file has the rules for a lock that uses files instead of a server. Its system calls on those
-// files take the place of requests. Such a lock makes several times as many calls as another sends
-// requests, and most of the calls change nothing. The rules leave out the probes that could only
-// repeat another probe.
+// This file reduces the probes of a lock that uses files instead of a server. The lock's system
+// calls on those files take the place of requests. An acquire or release needs many such calls, and
+// most of them change nothing. The planner uses these functions to leave out the probes that could
+// only repeat another probe.
 
 import (
 	"slices"
@@ -16,15 +16,16 @@ func isPassive(op string) bool {
 	return slices.Contains([]string{"access", "stat", "open", "read", "readdir", "readlink", "fsync", "close"}, op)
 }
 
-// hitsPassiveCalls reports whether an effect is injected at passive file calls. The other effects,
-// such as a crash or a late result, would leave the same files behind as they do at the last call
-// that changed something.
+// hitsPassiveCalls reports whether faults with the given effect are injected at passive file calls.
+// That is true only of a delay before the call, an error and a pause. Any other fault, such as a
+// crash, would add nothing there. It would leave the same files behind as the same fault at the
+// preceding call that changed a file.
 func hitsPassiveCalls(e fault.Effect) bool {
 	return e == fault.DelayRequest || e == fault.ErrorReply || e == fault.Pause
 }
 
 // sameFileCalls reports whether two steps make the same file calls, given their operations. It
-// ignores the order of the calls, and how often a call that may poll is repeated, because both
+// ignores the order of the calls, and the repetitions of a call that may be used for polling. Both
 // depend on how threads are scheduled.
 func sameFileCalls(a, b []string) bool {
 	polls := func(op, previous string) bool { return op == previous && (isPassive(op) || op == "flock") }

@@ -18,24 +18,25 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// mayBeFollowed reports whether p is of the sort that gets follow-ups: it has one fault, the victim
-// makes no other call during that fault, and the probe is cheap because it needs no process or
-// server of its own.
+// mayBeFollowed reports whether p is the sort of probe that gets follow-ups. Such a probe has
+// exactly one fault, and its reaction is not Overlaps, in which the victim makes a second call. It
+// is also cheap, because it needs no process or server of its own.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !p.IsFollowUp()
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether x may be a parent. The lock must have withstood its fault, because the
-// follow-ups of a probe that fails would only fail again.
+// followsUp reports whether x may be a parent. The lock must have withstood the fault of x, because
+// the follow-ups of a probe that fails would only fail again.
 func followsUp(x workload.Planned) bool {
 	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
 	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
 }
 
-// parents returns the probes from which follow-ups are derived. The order matters, because only the
-// first parent to reach a situation or a request is followed up there. The probes in which the
-// victim retries its call come last, because the retry may have cleared what the fault left behind.
+// parents returns the probes from which follow-ups are derived. The order matters. If several
+// parents leave the clients in the same state, or cause the same new request, only the first of
+// them gets the follow-ups for it. The probes in which the victim retries its call come last,
+// because the retry may have cleared what the fault left behind.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
 	retries := func(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
@@ -43,9 +44,10 @@ func (e *planner) parents() []workload.Planned {
 	return append(slices.DeleteFunc(all, retries), last...)
 }
 
-// passedByChance reports whether p delays a request that is then canceled, and the lock is known to
-// fail if the server applies that request. Whether the server does is a race, so p has passed only
-// by chance. Its follow-ups would show the known bug again, under other IDs in every run.
+// passedByChance reports whether the probe p has passed only by winning a race. That can happen if
+// p delays a request and cancels its call, because the server may or may not apply the request. The
+// probe that delays the reply instead shows what happens if the server does. If that probe has a
+// violation, the follow-ups of p would show the same bug again, under different IDs each time.
 func (e *planner) passedByChance(p script.Probe) bool {
 	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
 		return false
@@ -55,8 +57,8 @@ func (e *planner) passedByChance(p script.Probe) bool {
 	return applied != nil && applied.Is(executor.ProbeViolation)
 }
 
-// An outcome is what a kind of fault has led to. Parents with the same outcome are expected to behave
-// alike in their continuations.
+// An outcome is a kind of fault, together with the state in which it has left the clients. Parents
+// with the same outcome are expected to behave alike in their continuations.
 type outcome struct {
 	trigger workload.Trigger
 	script.Situation
@@ -65,8 +67,8 @@ type outcome struct {
 	pending bool
 }
 
-// planContinuations plans every continuation that is legal after the fault of a parent. Unless all
-// is set, it does so only for the first parent with each outcome.
+// planContinuations plans every continuation that is legal after the fault of a parent. Unless the
+// argument all is true, it does so only for the first parent with each outcome.
 func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
@@ -90,9 +92,9 @@ func (e *planner) planContinuations(all bool) {
 	}
 }
 
-// planSecondFaults plans every fault at each request that only a first fault has led to. Such a
-// request is a retry, or has an operation that the victim never sends without a fault. It also plans
-// the fixed pairs of faults of cutsAfterMiscount.
+// planSecondFaults plans every fault at each request that the victim sends only after a first
+// fault. Such a request is a retry, or has an operation that the victim never sends without a
+// fault. The function also plans the probes that cutsAfterMiscount returns.
 //
 // A crash gets no second fault, because the requests that follow it are those with which the new
 // process warms up.
@@ -112,7 +114,8 @@ func (e *planner) planSecondFaults() {
 	}
 }
 
-// planSecondFaultsOf plans the second faults at the requests that are new in r, a run of the parent p.
+// planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
+// the new requests of r, which are those that e.covered does not have yet.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)
@@ -149,9 +152,10 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	}
 }
 
-// cutsAfterMiscount returns probes that cut a holder off from the server after a fault that can make
-// it count its lease wrongly. There are two such faults: a slow reply to a renewal, and a clock that
-// is set back. Without the cut, the holder's next renewal would hide the mistake.
+// cutsAfterMiscount returns probes with two faults. The first fault can make a holder miscalculate
+// when its lease ends: it is a slow reply to a renewal, or a clock that is set back. The second
+// fault cuts the holder off from the server. Without the cut, the holder's next renewal would hide
+// the mistake.
 func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 	for _, x := range e.Plan() {
 		slow := x.Probe()
@@ -174,9 +178,10 @@ func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 // once.
 const batch = 5000
 
-// spendBudget goes deeper until the budget ends. It runs all scripts of one more call, then the
-// continuations of every fault, and then ever longer scripts. The coverage grows only when a whole
-// stage has been run.
+// spendBudget runs further probes in stages, until the time of e.Budget is used up. The first stage
+// has all scripts that are one call longer than the default. The second has the continuations of
+// every fault, and the later stages have ever longer scripts. e.Coverage is raised only when a
+// whole stage has been run.
 func (e *planner) spendBudget(ctx context.Context) error {
 	for n := script.Depth + 1; ; n++ {
 		planned := len(e.Plan())

@@ -22,8 +22,8 @@ import (
 )
 
 // sample runs each of the scripts without a fault, and adds the runs to e.samples. A script runs
-// twice, or once in the simulator, where runs do not differ. retry is the number of earlier attempts
-// at this measurement.
+// twice, or once in the simulator, where runs do not differ. The argument retry is the number of
+// earlier attempts at this measurement.
 func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*executor.Result, error) {
 	var probes []script.Probe
 	for _, name := range scripts {
@@ -44,9 +44,10 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 // measure sets the profile. It measures the lease first, because the other scripts are timed by the
 // lease.
 //
-// A busy host makes every time longer, so the shorter of two samples counts. If a result looks bad
-// and the host stalled in all of its samples, measure starts over, because the stalls may have
-// widened a time limit or made a renewal late.
+// A busy host makes everything take longer, so the shorter time of two samples counts. Three
+// results are suspect: a slow takeover, a slow hand-off, and a lease that was not renewed. If the
+// host stalled in all samples of such a result, the stalls may have caused it, and measure starts
+// over.
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
@@ -82,7 +83,8 @@ func (e *planner) contract() history.Contract {
 // does not. With a wrong declaration, the checker would excuse harm that the lock can avoid, so the
 // probes can still show bugs but cannot show that there are none.
 //
-// A lease that ends too soon, or never, needs no mention here, because its history has a violation.
+// A lease that ends too soon, or never ends, is not mentioned here, because the checker reports it
+// as a violation.
 func (e *planner) contradiction() string {
 	m := e.Profile
 	switch kind := e.contract().Lease; {
@@ -95,7 +97,7 @@ func (e *planner) contradiction() string {
 	return ""
 }
 
-// tooBusy is the reason why a run is incomplete if the host stalled in every attempt at a
+// tooBusy is the reason why an exploration is incomplete if the host stalled in every attempt at a
 // measurement.
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 
@@ -114,8 +116,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	if err != nil {
 		return nil, err
 	}
-	// The executor has seen requests when the client warmed up, but those may only have been the
-	// requests with which the client connects.
+	// A grant without any request means that the lock bypasses the proxy. The executor makes a
+	// similar test during the warm-up, but the requests that it sees there may only have opened the
+	// connection.
 	if results[0].Bypassed {
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
 	}
@@ -142,7 +145,8 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 			measureLease(&m, r)
 		}
 	}
-	// If no takeover was seen but the lock reports a deadline, take its word that it expires.
+	// If no takeover was seen but the lock reports a deadline, assume that the lease does expire at
+	// that deadline.
 	if m.Takeover == 0 && kind != history.Permanent && m.Deadline {
 		m.Takeover = max(ttl, m.Lease)
 	}
@@ -255,8 +259,9 @@ func measureLease(m *history.Profile, r *executor.Result) {
 // measureHold adds a sample of script.Hold to m: whether and how often the holder renews, and how
 // often the contender polls.
 //
-// Whatever is declared, a lease counts as renewed if it lasted for the whole hold or if the lock
-// reported renewals, because the scripts would wait in vain for such a lease to expire.
+// Whatever the subject declares, a lease counts as renewed if it lasted for the whole hold or if
+// the lock reported renewals. If such a lease counted as fixed, the scripts would wait in vain for
+// it to expire.
 func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	_, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
@@ -274,9 +279,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))
 }
 
-// repeatsOnlyIdleOps reports whether some operations occur more than once in requests, and an idle
-// client sends all of those operations too. A holder that sends such requests keeps a session alive,
-// and does not renew the lock itself.
+// repeatsOnlyIdleOps reports whether the requests repeat at least one operation, and repeat only
+// operations that an idle client sends too. A holder with such requests keeps a session alive, and
+// does not renew the lock itself.
 func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 	seen := map[string]bool{}
 	repeats := false
@@ -295,10 +300,12 @@ func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 // succession count as one.
 func (e *planner) interval(r *executor.Result, client int, step executor.StepSpan) time.Duration {
 	requests := where(r.Requests[step.First:step.End], func(q wire.Request) bool {
-		// A watch returns when other clients write, so its rhythm is not this client's.
+		// The operation Wait watches a record, and returns when another client writes it. Its timing
+		// says nothing about this client.
 		return q.Client == client && !q.Background && q.Op != "Wait"
 	})
-	// Count a holder's requests as one operation, because its renewals need not all be alike.
+	// Give all of a holder's requests the same operation, because its renewals need not all be
+	// alike. The requests that an idle client sends too stay separate.
 	for i, q := range requests {
 		if client == script.Victim && !e.idleOps[q.Op] {
 			requests[i].Op = ""
@@ -306,8 +313,9 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 	}
 	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
 	// Return the median of the gaps, weighted by their length. A write that conflicts with another
-	// client's is retried after a round trip, which has no upper bound on a busy host. Such retries
-	// can be most of the gaps, but they take little of the time.
+	// client's write is retried at once. On a busy host, even that retry can come so late that the
+	// function repetitions keeps its gap. Such gaps can be the majority, but they add up to little
+	// time, so the weighting discounts them.
 	slices.Sort(gaps)
 	left := total(gaps) / 2
 	for _, gap := range gaps {
@@ -319,9 +327,11 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 	return 0
 }
 
-// repetitions returns the gaps between the requests with the most frequent operation, without the
-// gaps that are no longer than succession. An operation is left out if its gaps add up to less than
-// half of those of another, because it was then repeated only briefly, as in one series of retries.
+// repetitions returns the gaps between the requests of the operation that is repeated most often.
+// It drops the gaps that are no longer than the argument succession, because such requests belong
+// to one renewal or poll. It passes over an operation whose gaps add up to less than half of
+// another operation's total. Such an operation was repeated only briefly, as in one series of
+// retries.
 func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
 	last := map[string]time.Duration{} // when each operation was last sent
 	gaps := map[string][]time.Duration{}

@@ -1,8 +1,9 @@
 package library
 
 // This file extends the user's selection of probes (workload.Exploration.Only) to follow-ups. A
-// follow-up is a probe with a continuation or a second fault. It is planned only once its parent, the
-// same probe without those, has run. So a name that selects a follow-up must select the parent too.
+// follow-up is a probe with a continuation or a second fault. Its parent is the same probe without
+// that addition. A follow-up is planned only once its parent has run. So a name that selects a
+// follow-up must select the parent too.
 
 import (
 	"path"
@@ -14,8 +15,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// lookUp returns the planned probes that an element of Only selects, or needs as parents. Unless
-// the element is exactly the name of a planned probe, it is kept for selectsFollowUp.
+// lookUp returns the planned probes that a name from Only selects. For the name of a follow-up, it
+// returns the parent. It also saves the name for selectsFollowUp, unless the name is exactly that
+// of a planned probe which is not a follow-up.
 func (e *planner) lookUp(name string) []workload.Planned {
 	parent := parentName(name)
 	if name != parent || e.Find(name) == nil {
@@ -27,9 +29,10 @@ func (e *planner) lookUp(name string) []workload.Planned {
 	return e.scriptInstead(parent)
 }
 
-// scriptInstead is for the name of a probe whose step has no requests left, as may happen after the
-// lock was fixed. It returns the step's script without a fault, and lists the named probe as not
-// tested. It returns nil if the step does have requests, or if it could never have had such a probe.
+// scriptInstead handles the name of a probe in whose step the victim no longer sends any request,
+// for example after a bug fix. It returns the probe that plays the step's script without a fault,
+// and lists the named probe as not tested. It returns nil if the step does have requests, or if the
+// named fault and reaction are never used in that step.
 func (e *planner) scriptInstead(name string) []workload.Planned {
 	step, variant := workload.SplitName(name)
 	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }
@@ -56,9 +59,9 @@ func parentName(name string) string {
 	return name
 }
 
-// selectsFollowUp reports whether Only selects the follow-up p. If an element names a follow-up, only
-// the part after the parent's name is compared, because another probe may have stood in for that
-// parent.
+// selectsFollowUp reports whether Only selects the follow-up p. If an element of Only names a
+// follow-up, only the part after the parent's name is compared. The named parent may no longer
+// exist, in which case lookUp has selected similar probes in its place.
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
 		if name != parentName(name) {

@@ -40,7 +40,7 @@ func stepLog(r *executor.Result, name string) []wire.Request {
 	return where(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == script.Victim })
 }
 
-// stepRequests is like stepLog, without the requests that are marked as background traffic.
+// stepRequests is like stepLog, without the requests that only set up or maintain a connection.
 func stepRequests(r *executor.Result, name string) []wire.Request {
 	return where(stepLog(r, name), func(q wire.Request) bool { return !q.Background })
 }

@@ -1,9 +1,9 @@
 package library
 
 // This file plans the scripts without faults, and the probes with one fault. A site is a script
-// whose last call is a step at which faults are injected. Each site is first run without a fault, to
-// see which requests the victim sends in that step. Every fault is then planned at the start of the
-// step and at each of those requests, which are called its points.
+// whose last call is a step at which faults are injected. Each site is first run without a fault,
+// to see which requests the victim sends in that step. Every fault is then planned at the start of
+// the step and at each of those requests, which are called the points of the step.
 
 import (
 	"cmp"
@@ -49,7 +49,8 @@ func (e *planner) planScripts() (sites []string) {
 		sites = append(sites, s.String())
 		generated = append(generated, s)
 	}
-	// The user may name a longer script than are generated, which a run with a budget has shown.
+	// The user may name a script that is longer than the generated ones, for example to repeat a
+	// finding of an earlier exploration with a budget.
 	for _, name := range e.Only {
 		if s, err := script.Parse(name); err == nil && s.Legal(e.abilities()) {
 			generated = append(generated, s)
@@ -68,8 +69,8 @@ func (e *planner) planScripts() (sites []string) {
 }
 
 // planFirstProbes measures the lock, runs the sites without faults, and plans all probes other than
-// follow-ups. It returns the requests of a plain acquire for checkProxied, or nil if they vary
-// between runs or are file calls.
+// follow-ups. It returns the requests of an acquire of a free lock, which checkProxied needs. The
+// result is nil if those requests vary between runs or are file calls.
 func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
@@ -78,8 +79,8 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		e.RampUp()
 	}
 	sites := e.planScripts()
-	// If only scripts without faults are selected, the one site that is still needed is the first,
-	// the plain acquire, for checkProxied.
+	// If only scripts without faults are selected, no fault needs the requests of the sites. Keep
+	// just the first site, an acquire of a free lock, because checkProxied needs its requests.
 	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.Find(name) == nil }) {
 		sites = sites[:1]
 	}
@@ -100,12 +101,14 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		return nil, err
 	}
 	// If the lock of a crashed holder was never freed, the other probes do not wait for an expiry,
-	// and may all pass. So the probe that reports it runs whatever is selected.
+	// and may all pass. So the probe that reports the missing expiry must run, even if the user has
+	// not selected it.
 	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
 		x.SetOptional(false)
 	}
-	// Of two subjects, only the contender runs the other one, and many probes do not use the
-	// contender. So a probe in which the two meet runs whatever is selected.
+	// If two subjects are tested together, only the contender runs the second, and many probes do
+	// not use the contender. So one probe in which the two subjects compete must run, even if the
+	// user has not selected it.
 	if x := e.Find("B.acquire+A.try"); x != nil && e.Scenario.OtherSubject != "" {
 		x.SetOptional(false)
 	}
@@ -131,12 +134,12 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 	return runs, nil
 }
 
-// adoptSamples counts samples as runs of their probes. final are the samples of the sites, which
-// were made with the final profile, so their probes need not run again.
+// adoptSamples counts samples as runs of their probes. The argument final has the samples of the
+// sites. Those were made with the finished profile, so their probes need not run again.
 //
 // The other samples may have been timed by an incomplete profile, so their probes still run. But
-// every sample is checked again with the final profile, and is adopted if it shows a violation,
-// which must not be forgotten.
+// every sample is checked again with the finished profile. A sample that shows a violation is
+// always adopted, because a later run might not show the violation again.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
 		x := e.Find(r.Scenario.Probe.Script)
@@ -155,8 +158,9 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	}
 }
 
-// noteUnreached records that the named script ended before its step even without a fault. The step
-// is then not tested, and the run is incomplete. It does nothing if Only leaves the step out anyway.
+// noteUnreached records that the named script ended before it reached the given step, although
+// there was no fault. The step is then not tested, and the exploration is incomplete. It does
+// nothing if Only leaves the step out anyway.
 func (e *planner) noteUnreached(name, step string) {
 	prefix := step + "/"
 	selects := func(only string) bool { return strings.HasPrefix(prefix, only) || strings.HasPrefix(only, prefix) }
@@ -168,8 +172,8 @@ func (e *planner) noteUnreached(name, step string) {
 	e.Incomplete = cmp.Or(e.Incomplete, fmt.Sprintf("the step %s was %s", step, why))
 }
 
-// noteRefusedCalls lists a read lock inside a write lock as not tested if the lock refused that call
-// in one of the runs, which a correct lock may do.
+// noteRefusedCalls looks for a run in which the lock refused to give a read lock to the holder of
+// the write lock. A correct lock may refuse that call, which is then listed as not tested.
 func (e *planner) noteRefusedCalls(runs []*executor.Result) {
 	refused := func(ev history.Event) bool { return ev.Op == history.OpReenter && ev.Phase == history.Info }
 	if slices.ContainsFunc(runs, func(r *executor.Result) bool { return slices.ContainsFunc(r.History, refused) }) {
@@ -179,8 +183,8 @@ func (e *planner) noteRefusedCalls(runs []*executor.Result) {
 }
 
 // noteUnnamedRequests lists the check verdict.RequestsContinue as not tested if the runs have
-// requests, but none shows the name of its lock. That check could not fail, because it finds the
-// requests for a lock by that name.
+// requests, but no request contains the name of its lock. That check looks for requests that go on
+// after a release, and recognizes them by the lock's name. Without the name it could never fail.
 func (e *planner) noteUnnamedRequests(runs []*executor.Result) {
 	sent := false
 	for _, r := range runs {
@@ -197,13 +201,14 @@ func (e *planner) noteUnnamedRequests(runs []*executor.Result) {
 	}
 }
 
-// planStep plans the probes of the site with the given name, from its runs without faults. It
-// returns the points of the step, and whether the runs had no other requests in the step.
+// planStep plans the probes of the named site, given the site's runs without faults. It returns the
+// points of the site's step. The second result is false if the runs sent further requests in that
+// step, which are not probed.
 func (e *planner) planStep(name string, runs []*executor.Result) (points []request, complete bool) {
 	step := script.Probe{Script: name}.FindStep()
 	call := workload.Call{Step: step.Name, Site: step}
-	// Only the first site with a step of this name uses the name in its probes. The others use the name of
-	// their script.
+	// Several sites may have steps of the same name. The probes of the first such site are named
+	// after the step, and those of the later sites after their script.
 	first := e.scriptOf[step.Name] == ""
 	if !first {
 		call.Step = name
@@ -223,8 +228,8 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 		call.Ops = append(call.Ops, q.Op)
 	}
 	// A request is known, and not probed again, if an earlier site has the same step with the same
-	// requests. With onlyNew, it is enough that an earlier site sends its operation in the same kind
-	// of call.
+	// requests. If onlyNew is true, a request is also known if an earlier site sends the same
+	// operation in the same kind of call.
 	onlyNew := step.Secondary || !first && step.Repeats
 	if e.Profile.Files && step.Name == script.StepAcquire {
 		// An operation says little about a file call. A takeover may remove a stale file with the same
@@ -255,8 +260,9 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	return points, complete
 }
 
-// A request is a point of a step: a request of the victim that is the nth in that step with its
-// operation, counted from 1. The zero request stands for the start of the step.
+// A request is a point of a step. It has a request of the victim, and the position of that request
+// among those with the same operation in the step, counted from 1. The zero request stands for the
+// start of the step.
 type request struct {
 	wire.Request
 	nth int
@@ -265,9 +271,9 @@ type request struct {
 // trigger returns the trigger of a fault that fires at q.
 func (q request) trigger() fault.Trigger { return fault.Trigger{Op: q.Op, Nth: q.nth} }
 
-// planPoint plans a probe for each fault and reaction at the point of p, where the victim sends q.
-// If the point is known from an earlier site, it plans only the faults that are injected in every
-// hold.
+// planPoint plans a probe for each fault and reaction at p.Point, where the victim sends the
+// request q. The argument known is true if an earlier site has the same point. Probes are then
+// planned only if the step is a hold, and only for the faults that inEveryHold accepts.
 func (e *planner) planPoint(p script.Probe, q request, known bool) {
 	step := p.FindStep()
 	for p.Fault, p.Reaction = range e.faultsAt(step, q) {
@@ -278,8 +284,9 @@ func (e *planner) planPoint(p script.Probe, q request, known bool) {
 }
 
 // inEveryHold reports whether the fault of p is injected even in a hold whose requests are known
-// from an earlier site. A few faults are, because a library may start its renewals and its loss
-// signal separately for each way to get a lease, and may forget one of them.
+// from an earlier site. A few faults are repeated in every hold, because there are several ways to
+// get a lease, such as a try and a wait. A library may start its renewals and its loss signal
+// separately for each way, and may forget to start them for one way.
 func inEveryHold(p script.Probe) bool {
 	if p.Fault.AtRequest() {
 		return p.Fault.Effect == fault.ResetRequest
@@ -287,8 +294,9 @@ func inEveryHold(p script.Probe) bool {
 	return p.Fault.Effect == fault.Partition && p.Reaction != script.Long
 }
 
-// faultsAt is like step.Faults, without the faults that cannot fire at q or would add nothing there.
-// If q is in an unknown protocol, it also records the faults that must forge a reply as unsupported.
+// faultsAt is like step.Faults, without the faults that cannot fire at q or would add nothing
+// there. If q is in an unknown protocol, no reply to it can be forged, so the faults that need a
+// forged reply are recorded as unsupported.
 func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {
 	return func(yield func(fault.Fault, script.Reaction) bool) {
 		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
@@ -312,9 +320,10 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 	}
 }
 
-// points returns the requests of a step that occur in both the first and the last of its runs, and
-// whether those runs have no others. If they have no request in common, it returns the requests of
-// one run, so that their probes are either run or listed as not reached.
+// points returns the requests that a step has in both the first and the last of the runs. The
+// second result reports whether those two runs have no other requests in the step. If they have
+// none in common, points returns the requests of one run, unless the step is Secondary. The probes
+// at those requests are then either played or listed as not reached, and are not silently dropped.
 func (e *planner) points(step script.Step, runs []*executor.Result) (points []request, complete bool) {
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points = commonPoints(step, first, last)
@@ -325,7 +334,7 @@ func (e *planner) points(step script.Step, runs []*executor.Result) (points []re
 		}
 	}
 	// A site holds the lock only briefly, and a later renewal may use another operation. So add the
-	// operations that only the long hold of the measurement has shown.
+	// operations that were seen only in the samples of script.Hold, which holds the lock for longer.
 	longHold := script.Probe{Script: script.Hold}.Calls()
 	likeLongHold := step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(longHold)
 	if n := len(e.laterRenewals); likeLongHold && n > 0 {
@@ -339,9 +348,9 @@ func (e *planner) points(step script.Step, runs []*executor.Result) (points []re
 }
 
 const (
-	// maxRepeats is how many requests with the same operation are probed in a step that polls or renews.
-	// The second request may differ from the first, as a check after a subscription does, but later
-	// ones do not.
+	// maxRepeats is how many requests with the same operation are probed in a step that polls or
+	// renews. The second request may have another purpose than the first: a waiter may check the
+	// lock again after it has subscribed to releases. Later requests only repeat the second.
 	maxRepeats = 2
 	// maxOpaqueRepeats replaces maxRepeats in an unknown protocol. It is greater because all requests
 	// then have the same operation, and are known only by their position.

@@ -14,15 +14,16 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Play runs the probe of the scenario s, and returns its record, which has not been checked yet.
+// Play runs the probe of the scenario s, and returns the result, which has not been checked yet.
 // The status of the outcome is executor.ProbeNotReached if a fault did not fire, and is empty
 // otherwise.
 //
-// at says which clients may reuse the processes of earlier probes. measures is set for a run from
-// which the lock is measured or probes are planned; its victim then always gets a new process.
+// The placement says which clients may reuse the processes of earlier probes. The argument measures
+// is true for a sample, a run from which the lock is measured or probes are planned. The victim of
+// a sample always gets a new process.
 //
-// The errors are those of executor.Lab.Run. With an error, the record has what happened until then,
-// or is nil.
+// The errors are those of executor.Lab.Run. If Play fails, the result has what happened before the
+// error, or is nil.
 func Play(
 	ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, at executor.Placement, measures bool,
 ) (*executor.Result, error) {
@@ -39,13 +40,14 @@ func Play(
 	p.second.reaction = p.probe.Second.Reaction
 	p.fault = &p.first
 	if p.first.reaction == script.Long && p.first.Target == victim {
-		// Give the contender a new process too. If the library makes its owner IDs from a counter,
-		// the victim and the contender then have the same ID, and the probe shows the collision.
+		// The victim has a new process, so give the contender one too. If the library numbers its
+		// owner IDs from a counter in each process, both clients then get the same ID, and the probe
+		// shows the collision.
 		at = executor.Fresh
 	}
-	// The victim's process can serve other probes only if this one does not disturb it. A run that
-	// measures needs a new victim as well, because it must show the same requests as the later runs
-	// with a fault, whose victims are new.
+	// The victim may use a process that serves other probes only if this probe does not disturb that
+	// process. A sample needs a new victim too. Its requests must be the same as those of the later
+	// runs with a fault, and the victims of those runs are new.
 	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
 	keeps := !disturbs && !measures && at != executor.Fresh
 	var r *executor.Result
@@ -66,7 +68,8 @@ func Play(
 		Play:        play,
 	})
 	if errors.Is(err, sim.ErrStuck) && p.Driver != nil {
-		// The simulator gave up in the middle of play. That is a result of the probe, not an error.
+		// The simulator gave up while the probe was being played. That is a result of the probe, not
+		// an error.
 		p.skip("the subject loops forever, or blocks outside of its Runtime and Store")
 		r = p.result(true)
 		r.Stuck = err.Error()
@@ -89,14 +92,16 @@ func (p *player) play() {
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	// A wrong clock stays wrong during the second fault, because the two are meant to act together.
+	// End the first fault, unless it is a wrong clock. The clock stays wrong during the second
+	// fault, because the two faults are meant to act together.
 	if faultinfo.Impact(p.first.Fault) != faulttable.Skews {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {
-		// Making the second fault the current one ends the halt.
+		// The player halted when the second fault fired. It resumes once that fault is the current
+		// one.
 		p.fault = &p.second
-		// The fault may have interrupted a challenge.
+		// The fault may have interrupted a challenge, so end the observer's acquires.
 		p.releaseWithin(p.brief(), p.of[observer]...)
 		p.react()
 		p.recoverWith(nil)
@@ -129,8 +134,8 @@ func (p *player) noteSituation() {
 	}
 }
 
-// result returns the record of what has happened so far. stuck is set if the simulator has given up
-// on the subject, whose acquires must then not be touched.
+// result returns what has happened so far. The argument stuck is true if the simulator has given up
+// on the subject. The state of the acquires must not be read then.
 func (p *player) result(stuck bool) *executor.Result {
 	r := p.Record(p.began, p.locks, stuck)
 	r.Scenario = p.scenario

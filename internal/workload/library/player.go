@@ -19,10 +19,10 @@ const victim, contender, observer = script.Victim, script.Contender, script.Obse
 
 // A player plays one probe. It is not safe for concurrent use.
 //
-// A fault may fire at any time, and the rest of the script must then be left out. So that a script
-// need not test for that after each call, the player halts: its calls and waits do nothing, and
-// starting an acquire returns nil, which counts as an acquire that has failed. The script thus runs
-// to its end at once, and the player then resumes with the reaction to the fault.
+// A fault may fire at any time, and the rest of the script must then be left out. A script does not
+// test for that after each call. Instead the player halts: its calls and waits do nothing, and
+// starting an acquire returns nil, which counts as a failed acquire. The script thus runs to its
+// end at once, and the player then resumes with the reaction to the fault.
 type player struct {
 	// The Driver makes the calls, injects the faults, and records the history.
 	*executor.Driver
@@ -37,13 +37,15 @@ type player struct {
 	began time.Duration
 
 	acquires
-	// fault is the current fault. It points to first, until the reaction to second begins.
+	// fault is the current fault. It points to the field first, and to the field second once the
+	// reaction to the second fault begins.
 	fault *injection
-	// first and second are the probe's faults. The Effect of one that the probe lacks is empty.
+	// first and second are the probe's faults. If the probe has fewer than two, the Effect of each
+	// missing fault is empty.
 	first, second injection
 	stage         stage
 	// inFaultStep is set during the step at which faults are aimed. It is also set in a run without
-	// a fault, which must send the same requests.
+	// a fault, because that run must send the same requests as the runs with one.
 	inFaultStep bool
 	// crashed is set once the victim has crashed.
 	crashed bool
@@ -60,18 +62,21 @@ type player struct {
 	err error
 }
 
-// acquires keeps track of the acquires of a probe. Each list is in the order in which they began.
+// acquires keeps track of the acquires of a probe. Each list is in the order in which its acquires
+// began.
 type acquires struct {
 	// locks has the names of the locks. The first is the one under test, and the second is for
 	// script.VerbAcquireOther.
 	locks []string
 	// all has every acquire.
 	all []*executor.Acquisition
-	// ofRoles has the acquires of the three roles, without those that only fill a semaphore.
+	// ofRoles has the acquires of the three roles, without those of the extra clients that hold a
+	// semaphore's other permits.
 	ofRoles []*executor.Acquisition
-	// of has the same acquires as ofRoles, by role.
+	// of[role] has the acquires of that role.
 	of [script.Roles][]*executor.Acquisition
-	// holders has the latest acquire of each holder of a sequence, or nil.
+	// holders has the latest acquire of each thread that a sequence can name, such as A or B, or
+	// nil.
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
@@ -81,12 +86,13 @@ type acquires struct {
 	nextQuery time.Duration
 }
 
-// An injection is a fault of a probe, and its state. The times are the Driver's.
+// An injection is a fault of a probe, and its state. The times are read from the Driver's clock.
 type injection struct {
 	fault.Fault
 	// reaction is what the clients do while the fault lasts.
 	reaction script.Reaction
-	// firedAt is when the fault fired, or 0 if it has not. The task that fires the fault sets it.
+	// firedAt is when the fault fired, or 0 if it has not. It is atomic because another goroutine
+	// fires the fault.
 	firedAt atomic.Int64
 	// end ends the fault. It is nil before the fault is armed, and after it has ended.
 	end func() error
@@ -109,10 +115,12 @@ type stage int
 const (
 	// inScript means that the script is being played. The player halts when the first fault fires.
 	inScript stage = iota
-	// arming lasts from the start of the fault's step until the player next waits. The player does
-	// not halt in this stage, so the step makes its call even if the fault has fired at once.
+	// arming lasts from the start of the step at which faults are aimed until the player next waits.
+	// The player does not halt in this stage, so the step makes its call even if the fault has fired
+	// at once.
 	arming
-	// notReached means that the fault's step has ended, and the fault has not fired.
+	// notReached means that the step at which the fault was aimed has ended, and the fault has not
+	// fired.
 	notReached
 	// afterScript covers the reaction, the recovery and the final releases.
 	afterScript
@@ -157,8 +165,8 @@ func (p *player) fail(err error) {
 	}
 }
 
-// step runs body, and records its time and its requests as a step with the given name. Package
-// explore measures the lock from those records, and aims faults at their requests.
+// step runs body, and records its time and its requests as a step with the given name. The planner
+// measures the lock from the recorded steps, and aims faults at their requests.
 func (p *player) step(name string, body func()) {
 	if p.halted() {
 		return
@@ -170,8 +178,9 @@ func (p *player) step(name string, body func()) {
 	p.steps[i].End = len(p.Log(p.began))
 }
 
-// instant is a pause that only gives two events different times. For example, if a lease were
-// released at the very time of a wrong grant, the history would show no overlap of the two.
+// instant is a very short wait, which only gives two events different times. For example, if a
+// lease were released at the very time of a wrong grant, the history would show no overlap of the
+// two holds.
 const instant = time.Millisecond
 
 // brief returns the limit of a wait for something that may never come, such as the next request of

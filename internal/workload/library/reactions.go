@@ -2,8 +2,8 @@ package library
 
 // This file plays the reactions: what the clients do from the moment a fault fires until it ends.
 // script.Reaction lists them. Most let the contender take the lock while the victim is held up, so
-// that whatever the victim does late meets a new holder. The contender's acquire is called the
-// rival.
+// that the victim's delayed actions happen when the lock has a new holder. The contender's acquire
+// is called the rival.
 
 import (
 	"time"
@@ -76,13 +76,13 @@ func (p *player) takeOver() {
 // contend lets the contender acquire the lock during a fault that holds the victim up, and then
 // ends the fault.
 func (p *player) contend() {
-	// End what the script has left of the contender's acquires, and start afresh.
+	// End the contender's acquires from the script, and begin a new one.
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, blocking)
 	p.awaitTakeover(rival)
 	// The victim may have kept its lease despite a delayed request, for example by repeating the
 	// request on another connection. The delayed request is meant to arrive while another client
-	// holds the lock, so the victim then releases.
+	// holds the lock, so let the victim release and make way for the contender.
 	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
 		held := where(p.of[victim], holding)
 		p.wait(p.brief(), none(busy, held...))
@@ -93,16 +93,16 @@ func (p *player) contend() {
 	}
 	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
-		// Let the fault last for a whole period, so that the victim's message is later than a lease
-		// even if the contender got the lock at once.
+		// Let the fault last for a whole period, even if the contender got the lock at once. The
+		// victim's message is then delayed by more than a lease.
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now())
 	}
 	p.unblock()
 }
 
-// goOn is like contend, for a fault that does not hold the victim up, or has ended. It first lets
-// the victim's call go on. If the contender then holds the lock, goOn tests that the call has not
-// freed it.
+// goOn is like contend, for a fault that has ended or that does not hold the victim up. It first
+// lets the victim's call go on. If the contender holds the lock at that point, goOn tests that the
+// victim's call has not freed the lock.
 func (p *player) goOn() {
 	p.settle()
 	if held := where(p.of[contender], holding); len(held) > 0 {
@@ -112,8 +112,8 @@ func (p *player) goOn() {
 }
 
 // tryOften plays the reaction Tries. It is like contend, but the contender tries the lock much more
-// often than a waiter polls. The contender thus gets the lock as soon as it expires, which shows a
-// victim that believes in its lease only slightly too long.
+// often than a waiter polls. The contender thus gets the lock as soon as it expires, which exposes
+// a victim that believes in its lease only slightly too long.
 func (p *player) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
@@ -140,7 +140,7 @@ func (p *player) cutIn() {
 	}
 	p.unblock()
 	// The contender has come and gone. A victim that is waiting must notice that the lock is free.
-	// If the victim does not, a try by the observer shows whether the lock could be had.
+	// If the victim does not, a try by the observer shows whether the lock was really free.
 	if released(rival) {
 		p.wait(timing.Beyond(p.WakeUp), none(waiting, p.of[victim]...))
 		if some(waiting, p.of[victim]) {
@@ -153,8 +153,9 @@ func (p *player) cutIn() {
 // lock has a loss signal, the fault then lasts for up to another period, until the victim gets the
 // signal.
 //
-// The contender asks for the lock only after the expiry. It has then made as few attempts as the
-// victim, so that owner IDs that come from a counter collide.
+// The contender asks for the lock only after the expiry. Polling during the fault would advance any
+// counter from which the library makes its owner IDs. Without polling, the contender's counter is
+// as low as the victim's was, so that such IDs collide.
 func (p *player) outlast() {
 	if p.fault.Target == fault.Store {
 		// Nobody can acquire the lock until the store is back.
@@ -191,15 +192,16 @@ func (p *player) overlap() {
 		p.heal()
 		p.settle()
 		p.finish(held...)
-		// The release succeeded, so a late renewal must not have taken the lock again.
+		// If the release succeeded, the lock must be free. A delayed renewal must not have taken it
+		// again.
 		if some(released, held) {
 			p.tryFor(timing.Beyond(p.Release))
 		}
 		return
 	}
-	// Cancel the first call. If it does not return, the new acquire is made by another thread. That
-	// must not happen if the threads of a client share the lock, because both could then rightly
-	// hold it.
+	// Cancel the first call. If that call does not return, the new acquire is in effect made by a
+	// second thread. Some locks let all threads of a client share the lock, so that both acquires
+	// could rightly be granted. With such a lock, wait for the first call to end.
 	p.interrupt()
 	mayAcquire := func() bool { return !p.probe.Profile.SharedByThreads || !some(open, p.of[victim]) }
 	if !mayAcquire() {
@@ -215,7 +217,7 @@ func (p *player) overlap() {
 // retry plays the reaction Retries. It is like contend, but a victim whose call has failed first
 // tries the lock again. The try may find the record that the failed call has left in the store, and
 // adopt it. The new lease must then last as long as any other, and not expire with the old record.
-// The pause before the try makes the difference large enough to show.
+// The victim waits before the try, so that the right expiry and the wrong one are clearly apart.
 func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
@@ -235,12 +237,12 @@ func (p *player) interrupt() {
 	}
 }
 
-// unblock ends the fault, and lets the victim and the contender react to that.
+// unblock ends the fault, and lets the victim and the contender react to its end.
 //
 // The contender's request may have been blocked in the store, behind a transaction that the victim
-// had left open. It is granted when the fault ends, but its lease may count from when the request
-// was sent. The contender releases a lease that is mostly over, because the lease might expire
-// before the observer has challenged it.
+// had left open. The contender is then granted the lock when the fault ends, but its lease may
+// count from when the request was sent. If most of that lease is already over, the contender
+// releases it, because it might expire before the observer has challenged it.
 func (p *player) unblock() {
 	rival := p.rival()
 	blocked := waiting(rival)

@@ -17,7 +17,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// recoverWith plays the recovery. It begins with the calls of continuation, which may be empty.
+// recoverWith plays the recovery. It begins with the calls of the given continuation, which may be
+// empty.
 func (p *player) recoverWith(continuation script.Sequence) {
 	// If the fault fired during a challenge, the observer may have been granted the lock, and the
 	// halted player did not release it.
@@ -32,8 +33,9 @@ func (p *player) recoverWith(continuation script.Sequence) {
 // continueWith makes the calls of the continuation s, and tests the state in which they leave the
 // lock.
 func (p *player) continueWith(s script.Sequence) {
-	// Remove other causes of trouble first: a session of the victim that may still expire, and
-	// fixed leases of a semaphore's other permits that are about to.
+	// First remove two other reasons why a lease might end during the calls. Wait until the victim's
+	// session can no longer expire because of the fault. And replace the fixed leases on a
+	// semaphore's other permits, which may be about to expire.
 	p.step(script.StepContinue, func() {
 		p.sleep(p.sessionAtRisk())
 		if !holding(p.rival()) {
@@ -73,8 +75,8 @@ func (p *player) resolve() {
 	// Canceling its acquire in the middle of a grant would amount to a second fault.
 	p.wait(p.brief(), none(waiting, rival))
 	// A long fault or a slow victim may have used up the contender's fixed lease, which is then
-	// released unchallenged. But if a stall of the host used it up, it is kept, so that the
-	// challenge marks the probe as skipped and the probe is run again.
+	// released unchallenged. But if a stall of the host used up the lease, the contender keeps it,
+	// so that the challenge marks the probe as skipped and the probe is run again.
 	usedUp := p.fixed() && p.outlived(rival) && !p.starved()
 	if waiting(rival) || usedUp {
 		p.release(rival)
@@ -95,23 +97,23 @@ func (p *player) resolve() {
 	})
 }
 
-// releaseStale plays a victim whose leases have ended without its releasing them. The victim waits
-// for the loss signal, acquires again, renews the stale leases, and releases them. None of that may
-// harm the next holder.
+// releaseStale plays a victim that has stale leases, which have ended but were not released. The
+// victim waits for the loss signal, acquires again, renews the stale leases, and releases them.
+// None of that may harm the next holder.
 func (p *player) releaseStale(stale []*executor.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *executor.Acquisition
-	// If the contender has come and gone, the victim acquires the free lock first. What remains of
-	// the stale leases must not end the new lease.
+	// If the contender has come and gone, the victim acquires the free lock first. The library's
+	// state for the stale leases, such as a timer, must not end the new lease.
 	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
 			p.keep(again)
 		}
 	}
-	// The remaining calls are made while the contender holds the lock, and must leave its lease
-	// intact.
+	// The remaining calls are made while the contender holds the lock, and must leave the
+	// contender's lease intact.
 	if !some(holding, stale) || !p.installRival() {
 		return
 	}
@@ -142,8 +144,8 @@ func (p *player) installRival() bool {
 	return holding(p.rival())
 }
 
-// awaitLossSignal waits until the victim knows that the leases of the set have ended. If the lock
-// is not known to have a loss signal, it waits only for the next renewals, because a library that
+// awaitLossSignal waits until the victim knows that the leases of the set have ended. If no loss
+// signal is required (see mustSignalLoss), it waits only for the next renewals. A library that
 // signals a loss at all does so when a renewal fails.
 func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
@@ -176,8 +178,8 @@ func (p *player) handOn() {
 	p.awaitTakeover(next)
 	// A lock that never expires stays taken after a failed release, until the holder repeats the
 	// release. That is no bug, because the holder got an error, so the victim repeats its release
-	// now. A victim that still sends requests for the lock gets no such help, because renewing a
-	// lease after its release is a bug.
+	// now. The release is not repeated if the victim still sends requests for the lock. Renewing a
+	// lease after its release is a bug, which the repeated release would hide.
 	if !holding(next) && p.silent() {
 		p.begin(history.OpRepeat, own...)
 	}
@@ -210,8 +212,9 @@ func (p *player) reuse() {
 }
 
 // holdOnOldSession lets the victim take a new lease while its session may still expire because of
-// the fault (see sessionAtRisk), and hold it against the waiting observer until that risk is over.
-// The victim may lose this lease only if its session ends, and must then learn of the loss.
+// the fault; see sessionAtRisk. The victim keeps the lease until that risk is over, and the
+// observer waits for the lock meanwhile. The victim may lose this lease only if its session ends,
+// and must then learn of the loss.
 func (p *player) holdOnOldSession() {
 	a := p.acquire(victim)
 	p.challenge(a)

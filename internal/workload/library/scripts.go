@@ -1,8 +1,7 @@
 package library
 
-// This file plays the scripts that are written by hand, which script.Scripts lists. They measure
-// the lock, or need more time or more calls than a generated sequence has. No fault is injected
-// into them.
+// This file plays the hand-written scripts, which script.Scripts lists. They measure the lock, or
+// need more time or more calls than a generated sequence has. No fault is injected into them.
 
 import (
 	"errors"
@@ -21,7 +20,7 @@ import (
 )
 
 // playScript plays the probe's script. Until a fault fires, a script must make the same calls as in
-// a run without the fault, because faults are aimed at the requests of such a run.
+// a run without the fault, because each fault is aimed at a request that was seen in such a run.
 func (p *player) playScript() {
 	if s, err := script.Parse(p.probe.Script); err == nil {
 		p.playSequence(s)
@@ -79,8 +78,9 @@ func (p *player) hold(d time.Duration) {
 	p.awaitSilence()
 }
 
-// defend lets the victim hold the lease of a for the time d, while the contender waits for the lock
-// and the observer tries it regularly. It returns early if either of them is granted the lock.
+// defend lets the victim keep the given lease for the time d, while the contender waits for the
+// lock and the observer tries it regularly. It returns early if the contender or the observer is
+// granted the lock.
 func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	rival := p.startAs(script.B, blocking)
 	p.repeat(p.countdown(d), func() bool { return p.superseded(a) }, func() {
@@ -91,8 +91,9 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	})
 }
 
-// handOver passes the lock from the victim's lease a to the contender that defend has left waiting.
-// If the victim has already lost the lock, it releases late, as it would after a fault.
+// handOver releases the victim's lease, and lets the contender get the lock. The contender is still
+// waiting from an earlier call of defend. If the victim has already lost the lock, it makes a late
+// release, as in the recovery from a fault.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
 		p.awaitTakeover(p.rival())
@@ -143,9 +144,9 @@ func (p *player) twoThreads() {
 }
 
 // longWait makes the victim wait for longer than a fixed lease lasts, and then tests its lease.
-// That shows a library that counts the lease from the start of the wait. To keep the victim
-// waiting, the contender releases before each expiry and acquires again at once, for as long as it
-// is the faster.
+// That exposes a library that counts the lease from the start of the wait. To keep the victim
+// waiting, the contender releases before each expiry and acquires again at once. That goes on until
+// the victim wins the lock, or has waited long enough.
 func (p *player) longWait() {
 	held := p.acquire(contender)
 	waiter := p.start(victim, blocking)
@@ -200,7 +201,8 @@ func (p *player) takeOverTogether() {
 func (p *player) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
-		// Few grants are enough, because a simulated lock has races only between its requests.
+		// Few grants are enough, because the simulator interleaves clients only at their requests, so
+		// there are few ways to race.
 		return 100, timing.Burst(p.Period)
 	case p.SendsRequests():
 		return 500, timing.Burst(p.Period)
@@ -213,9 +215,9 @@ func (p *player) burstSize() (grants int32, limit time.Duration) {
 // burstHold is the longest time for which a client holds the lock in a burst.
 const burstHold = 2 * time.Millisecond
 
-// burst lets all three roles acquire and release the lock as fast as they can, each on a task of
-// its own. That finds races that no fault can provoke, because they have no request at which to aim
-// one.
+// burst lets all three roles acquire and release the lock as fast as they can, each on a goroutine
+// of its own. That finds races that no fault can provoke. A fault can only be aimed at a request,
+// and a race need not involve one.
 func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
@@ -223,8 +225,8 @@ func (p *player) burst(o subject.Options) {
 	timeout := limit + script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
-	// turn makes one acquire, and releases the lock if it is granted. It uses the Driver's calls
-	// and waits, because the player's own must not run on several tasks.
+	// turn makes one acquire, and releases the lock if it is granted. It uses the Driver's calls and
+	// waits, because those of the player are not safe for concurrent use.
 	turn := func(client int) {
 		k := p.Start(client, p.locks[0], o)
 		returned := p.Until(timeout, func() bool { return k.Status().State != executor.Waiting })
@@ -239,8 +241,8 @@ func (p *player) burst(o subject.Options) {
 			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
-			// The lock is held. The refusal may have needed no request and taken no time, so pause
-			// to keep the loop from spinning.
+			// The lock is held. The refusal may have needed no request and taken no time, so sleep to
+			// keep the loop from spinning.
 			p.Sleep(time.Millisecond)
 		}
 		hangs.CompareAndSwap(false, !returned)

@@ -1,8 +1,8 @@
 package library
 
 // This file plays the generated scripts, which are sequences of calls such as
-// "A.acquire+B.wait+A.release". Package script defines the calls and their holders. To challenge a
-// lease is to let the observer try the lock, which must be refused.
+// "A.acquire+B.wait+A.release". Package script defines the calls, and the threads that make them,
+// such as A and B. To challenge a lease is to let the observer try the lock, which must be refused.
 
 import (
 	"cmp"
@@ -16,14 +16,15 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// playSequence plays a generated script. After the calls of s, it releases all that they have left,
-// and the lock must become free. Then the victim and the contender must each be able to take and
-// keep the lock again, if they acquired it in s.
+// playSequence plays a generated script. After the calls of s, it ends all acquires that are still
+// open, and the lock must become free. Then the victim and the contender must each be able to take
+// and keep the lock again, if s has an acquire of that role.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
 	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
 	p.step(script.StepEnding, p.drain)
-	// A fault that has stayed armed through the ending will not fire any more.
+	// Give up on a fault that has still not fired, now that the calls of s and their releases are
+	// over.
 	p.disarm()
 	p.step(script.StepReuse, func() {
 		p.fill()
@@ -40,9 +41,10 @@ func (p *player) playSequence(s script.Sequence) {
 	})
 }
 
-// makeCalls makes the calls of s. If last has a name, the last call is made as that step, with the
-// probe's faults armed. After each call, a waiter gets the lock if the lock is free, and the
-// observer challenges all leases.
+// makeCalls makes the calls of s. The argument last is the step in which faults begin, or the zero
+// Step. Unless it is zero, the last call of s is made as that step, with the probe's faults armed.
+// After each call, a waiter gets the lock if the lock is free, and the observer challenges all
+// leases.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
 	// mayExpire reports whether the probe itself has given a lease a reason to expire.
 	mayExpire := p.probe.HasFault()
@@ -93,9 +95,9 @@ func (p *player) makeCall(c script.Call) {
 		p.release(a)
 		p.letWaitersErr()
 	case script.VerbRenew:
-		// Let a fixed lease age first, because a renewal directly after the grant could not show
-		// that it extends the lease. A busy victim does not pause, because its delayed request
-		// would have to be held back for that long.
+		// Let a fixed lease age first, because a renewal directly after the grant could not show that
+		// it extends the lease. Skip the wait if whileBusy has delayed a request, because that
+		// request would have to be held back for the whole wait.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}
@@ -133,10 +135,10 @@ func (p *player) makeCall(c script.Call) {
 	}
 }
 
-// drain ends a sequence. If leases are renewed, it first holds them for longer than a lease lasts,
-// which shows whether the calls have broken the renewals. It then releases the leases one by one,
-// the newest first, and lets each waiter have its turn. Finally the lock must be free, even for a
-// caller that only tries it.
+// drain ends a sequence. If the library renews its leases, drain first keeps them for longer than
+// one lease lasts. That shows whether the calls have broken the renewals. Then drain releases the
+// leases one by one, the newest first, and lets each waiter have its turn. Finally the lock must be
+// free, even for a caller that only tries it.
 func (p *player) drain() {
 	p.awaitNext()
 	if !p.fixed() && some(holding, p.ofRoles) {
@@ -151,7 +153,8 @@ func (p *player) drain() {
 				return cmp.Compare(a.Times().Granted, b.Times().Granted)
 			})
 		}
-		// Releasing an inner lease must not free the lock.
+		// If the holder has reentered the lock, releasing only the inner acquire must not free the
+		// lock.
 		if status(newest).Reentered {
 			p.call(history.OpLeave, newest)
 			p.challengeAll()
@@ -171,8 +174,8 @@ func (p *player) awaitNext() {
 	}
 }
 
-// letWaitersErr pauses briefly, so that a faulty lock has the time to grant a waiter the lock while
-// another client still holds it.
+// letWaitersErr waits briefly while a client holds the lock. A faulty lock thus has the time to
+// grant the lock to a waiter too.
 func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
 // releaseOrRepeat ends the acquires of the set. If an earlier release has failed, it repeats that
@@ -195,8 +198,8 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 // pass plays script.VerbPass, which lets one and a half leases pass.
 func (p *player) pass() {
 	p.sleep(instant)
-	// A fixed lease expires meanwhile. A waiter takes the lock over, or the observer if nobody
-	// waits, and the time of that grant shows when the lease ended.
+	// A fixed lease expires meanwhile. A waiter takes the lock over; if nobody waits, the observer
+	// does. The time of that grant shows when the lease ended.
 	if p.fixed() {
 		waiters := where(p.ofRoles, waiting)
 		p.awaitTakeover(waiters...)

@@ -1,7 +1,8 @@
 package library
 
 // This file answers the player's questions about the acquires, the faults and the victim's
-// requests. The answers only steer the probe, and decide no verdict. All times are the Driver's.
+// requests. The answers only steer the probe, and decide no verdict. All times are read from the
+// Driver's clock.
 
 import (
 	"slices"
@@ -17,7 +18,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// status returns the status of a. A nil acquire, which a halted player returns, counts as failed.
+// status returns the status of an acquire. A nil acquire, which a halted player returns, counts as
+// failed.
 func status(a *executor.Acquisition) executor.Status {
 	if a == nil {
 		return executor.Status{State: executor.Done}
@@ -55,7 +57,8 @@ func some(is func(*executor.Acquisition) bool, set []*executor.Acquisition) bool
 	return slices.ContainsFunc(set, is)
 }
 
-// none returns a condition for a wait: that the predicate is true of no acquire of the set.
+// none returns a condition for a wait. The condition is met when the predicate is false for every
+// acquire of the set.
 func none(is func(*executor.Acquisition) bool, set ...*executor.Acquisition) func() bool {
 	return func() bool { return !some(is, set) }
 }
@@ -69,14 +72,15 @@ func where[T any](all []T, keep func(T) bool) []T {
 // background, so they expire while they are held.
 func (p *player) fixed() bool { return !p.probe.Profile.Renewed }
 
-// older reports whether a has a fixed lease that was granted more than age ago.
+// older reports whether the acquire has a fixed lease, and the time since its grant exceeds the
+// given age.
 func (p *player) older(a *executor.Acquisition, age time.Duration) bool {
 	return p.fixed() && granted(a) && p.Now()-status(a).Granted > age
 }
 
-// superseded reports whether a was granted the first lock, and another role has since been granted
-// that lock in a conflicting mode. The later grant means that the lease of a has ended, or that the
-// lock is broken.
+// superseded reports whether the acquire was granted the first lock, and another role has since
+// been granted that lock in a conflicting mode. The later grant means that the earlier lease has
+// ended, or that the lock is broken.
 func (p *player) superseded(a *executor.Acquisition) bool {
 	s := status(a)
 	return s.Granted > 0 && s.Lock == p.locks[0] && slices.ContainsFunc(p.ofRoles, func(b *executor.Acquisition) bool {
@@ -86,36 +90,40 @@ func (p *player) superseded(a *executor.Acquisition) bool {
 	})
 }
 
-// stale reports whether the lease of a has ended, and its holder has not released it.
+// stale reports whether the acquire's lease has ended, and its holder has not released it.
 func (p *player) stale(a *executor.Acquisition) bool {
 	return holding(a) && (p.superseded(a) || p.older(a, p.Lease))
 }
 
-// current reports whether a holds the first lock, with a lease that is not stale.
+// current reports whether the acquire holds the first lock, with a lease that is not stale.
 func (p *player) current(a *executor.Acquisition) bool {
 	return holding(a) && status(a).Lock == p.locks[0] && !p.stale(a)
 }
 
-// outlived reports whether the lease of a may have expired although no fault has hit its client.
-// That happens when the probe takes too long over its calls, for example because the host stalls.
+// outlived reports whether the acquire's lease may have expired although no fault has hit its
+// client. That happens when the probe is too slow in making its calls, for example because the host
+// stalls.
 func (p *player) outlived(a *executor.Acquisition) bool {
 	return (status(a).Expired || p.older(a, p.Lease)) && !p.hit(status(a).Client)
 }
 
-// unaware reports whether the holder of a still believes in its lease. A holder knows better once
-// it is told of a loss. A deadline that has passed counts only if the lock has no loss signal,
-// because a lock that has the signal must give it.
+// unaware reports whether the acquire's holder still believes in its lease. A holder stops
+// believing when it gets a loss signal. If the lock has no loss signal, the holder also stops when
+// the lease's deadline has passed. A lock that has the signal must give it, so its holder need not
+// watch the deadline.
 func (p *player) unaware(a *executor.Acquisition) bool {
 	s := status(a)
 	knows := s.Lost || s.Expired && !p.probe.Profile.LossSignal
 	return holding(a) && !knows
 }
 
-// mustSignalLoss reports whether the victim is due a loss signal once another client has been
-// granted the lock. It is not in a semaphore with fixed leases, because the other client may have
-// got a permit that expired elsewhere, and not the victim's.
+// mustSignalLoss reports whether the victim must get a loss signal once another client has been
+// granted the lock. That is true of a lock with a loss signal, except for a semaphore with fixed
+// leases. There the other client may have got the expired permit of some third client, while the
+// victim still has its own.
 func (p *player) mustSignalLoss() bool {
-	// Only a semaphore has clients without a role.
+	// Only a semaphore has more clients than the three roles. The extra clients hold its other
+	// permits.
 	mutex := p.scenario.Clients == len(p.of)
 	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
 }
@@ -123,8 +131,8 @@ func (p *player) mustSignalLoss() bool {
 // starved reports whether the host has stalled during this probe for long enough to cost a lease.
 func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
-// hit reports whether the client has crashed or been hit by a fault. A fault of the store hits all
-// clients, and any other fault only the victim.
+// hit reports whether the first fault has hit the client. A fault of the store hits all clients,
+// and any other fault only the victim. The victim also counts as hit once it has crashed.
 func (p *player) hit(client int) bool {
 	if client == victim {
 		return p.crashed || p.first.fired()
@@ -132,8 +140,9 @@ func (p *player) hit(client int) bool {
 	return p.first.fired() && p.fault.Target == fault.Store
 }
 
-// scope returns how directly the faults so far have affected the clients of the acquires in the
-// set. The more directly, the longer a correct lock may take to answer them.
+// scope reports whether the faults so far have hit a client of the given acquires, only another
+// client, or nobody. The checker allows a call the most time in the first case, and the least in
+// the last.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
@@ -181,7 +190,8 @@ func (p *player) polled(client int, since time.Duration) bool {
 	})
 }
 
-// gap returns a time within which a client that is still renewing or polling sends a request.
+// gap returns the longest expected time between two requests of a client that is renewing or
+// polling.
 func (p *player) gap() time.Duration {
 	m := p.probe.Profile
 	if m.RenewEvery > 0 {
@@ -190,16 +200,17 @@ func (p *player) gap() time.Duration {
 	return timing.PollGap(m.PollEvery.D(), p.Lease)
 }
 
-// silent reports whether the victim has stopped renewing and polling the first lock: within the
-// last gap, none of its requests has named that lock.
+// silent reports whether the victim has stopped renewing and polling the first lock: no request of
+// the victim has named that lock for the time that p.gap returns.
 func (p *player) silent() bool {
 	recent := p.requests(victim, p.Now()-p.gap()+1)
 	return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
 }
 
 // settled reports whether the victim has reacted to the start or the end of the fault, whichever
-// was later. It has once each of its calls has returned or is polling again, and the request that
-// the fault hit has a reply. A victim that has just been restarted has nothing to react to.
+// was later. Two things must be true for that. Each call of the victim has returned or is polling
+// again, and the request that the fault hit has a reply. A victim that has just been restarted has
+// nothing to react to.
 func (p *player) settled() bool {
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }

@@ -1,11 +1,12 @@
 package library
 
 // This file has the player's waits. Unlike the waits of the Driver, they return as soon as the
-// player halts, and meanwhile they ask the holders about their leases, so that the history shows
-// what each holder believed.
+// player halts, which happens when a fault fires or the probe is aborted. While they wait, they ask
+// the holders about their leases, so that the history shows what each holder believed.
 //
-// A wait either counts the time in which the host stalls, as a lease does, or does not count it.
-// The first kind keeps a probe in step with the leases. The second gives a client a fair chance to
+// Every wait has a time limit, and there are two kinds of limit. In the first kind, stalls of the
+// host count toward the limit, just as they use up a lease. Such a wait ends at a known point of a
+// lease. In the second kind, stalls do not count, so that a client has the whole time in which to
 // act.
 
 import (
@@ -18,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// sleep lets the time d pass, whether or not the host stalls meanwhile.
+// sleep waits for the duration d. Stalls of the host count toward that duration.
 func (p *player) sleep(d time.Duration) { p.wait(d, func() bool { return false }) }
 
 // wait waits until done returns true, for at most limit. Stalls of the host count toward the limit.
@@ -27,19 +28,22 @@ func (p *player) wait(limit time.Duration, done func() bool) { p.watch(p.countdo
 // await is like wait, but the time in which the host stalls does not count toward the limit.
 func (p *player) await(limit time.Duration, done func() bool) { p.watch(p.Timer(limit), done) }
 
-// countdown returns a function that gives what is left of limit, which begins now. Unlike the
-// Driver's Timer, it keeps running while the host stalls.
+// countdown starts a timer with the given limit, and returns a function that tells how much time is
+// left. Unlike the Driver's Timer, this timer keeps running while the host stalls.
 func (p *player) countdown(limit time.Duration) (left func() time.Duration) {
 	deadline := p.Now() + limit
 	return func() time.Duration { return deadline - p.Now() }
 }
 
-// watch waits until done returns true, left returns no more time, or the player halts.
+// watch waits until done returns true, the time runs out, or the player halts. The function left
+// tells how much time remains.
 func (p *player) watch(left func() time.Duration, done func() bool) {
 	if p.halted() {
 		return
 	}
-	// The fault's step has made its call, so from now on a fault that has fired halts the player.
+	// In the stage arming, a fault that fires does not halt the player, so that the step with the
+	// fault can still begin its call. A step waits only after it has begun that call. So the first
+	// wait returns to the normal stage, inScript, in which the fault does halt the player.
 	if p.stage == arming {
 		p.stage = inScript
 	}
@@ -53,8 +57,8 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 	}
 }
 
-// repeat runs body again and again, until done returns true, left returns no more time, or the
-// player halts.
+// repeat runs body again and again, until done returns true, the time runs out, or the player
+// halts. The function left tells how much time remains.
 func (p *player) repeat(left func() time.Duration, done func() bool, body func()) {
 	for !p.halted() && !done() && left() > 0 {
 		began := p.Now()
@@ -69,9 +73,11 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 // queryLeases asks holders whether their leases are still valid, and so puts the answers into the
 // history. It acts at regular intervals, and after each new grant.
 //
-// A query may send requests, which could be mistaken for renewals, so not every holder is asked. A
-// holder is asked if another grant has followed its own. It is also asked at the regular intervals
-// once the fault has fired, or if its lease has a deadline that renewals may move.
+// A query may send requests, which could be mistaken for renewals, so a holder is asked only if its
+// answer matters. That is the case once another grant has followed the holder's own. The regular
+// queries cover two more cases. After the fault has fired, they go to every holder. Before, they go
+// to the holders whose deadline may be moved by renewals, because the history would otherwise not
+// show the new deadline.
 func (p *player) queryLeases() {
 	// Count the grants, and find the time of the last.
 	grants := 0
@@ -94,13 +100,13 @@ func (p *player) queryLeases() {
 		if s.State != executor.Holding || s.Busy {
 			continue
 		}
-		// The script Hold is the one that measures whether leases are fixed, so it must assume that
-		// they are not.
+		// The script Hold is the one that measures whether leases are fixed, so in that script the
+		// deadline is assumed to move.
 		mayMove := !p.fixed() || p.probe.Script == script.Hold
 		regularly := p.first.fired() || s.Validity > 0 && mayMove
-		// A fault may delay the victim's grant, so that it arrives after a grant that the store
-		// made later. So for the victim, any grant to another client since it asked counts as a
-		// later one.
+		// A fault may delay the reply that grants the victim the lock. Another client's grant may
+		// then be recorded first, although the store made it later. So every grant to another client
+		// since the victim's acquire began counts as following the victim's grant.
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked
 		})

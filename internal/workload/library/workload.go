@@ -1,7 +1,7 @@
 package library
 
-// This file connects the package to package explore. It has the Workload, and the labs in which the
-// probes of a subject are played.
+// This file connects the package to package explore. It has the Workload and its Player. The Player
+// runs each probe in an executor.Lab, which owns a server and the clients' processes.
 
 import (
 	"context"
@@ -36,7 +36,9 @@ func (Workload) Takes(subject subjects.Subject) bool { return subject.Applicatio
 func (Workload) NewPlayer(s workload.Setting) workload.Player {
 	l := labs{subject: s.Subject, lab: &executor.Lab{Backends: s.Backends}}
 	kind, _ := backend.Find(s.Backends, s.Backend) // if the backend is unknown, the first probe says so
-	// A server that can be restarted is one that we start, so a second Lab gets a second server.
+	// If the server can be restarted, Lockproof starts it itself, and the user has not supplied it.
+	// A second Lab then starts a second server, which probes can disturb without affecting the
+	// others.
 	if kind.Restarts != nil && kind.Restarts() {
 		l.serverLab = &executor.Lab{Backends: s.Backends}
 	}
@@ -81,8 +83,8 @@ func (l labs) Lane(p script.Probe) workload.Lane {
 // maxMemory is how many bytes the clients' processes may use together, if each client has its own.
 const maxMemory = 1500 << 20
 
-// Workers limits the probes by the host's CPUs and memory only if their clients have processes of
-// their own. Other probes are limited by the rate at which the Lab starts them.
+// Workers returns how many probes may run side by side. If each client has a process of its own,
+// the host's CPUs and memory limit that number. Otherwise it is workload.MaxWorkers.
 func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 	if at == executor.Shared || l.subject.Program == nil {
 		return workload.MaxWorkers
@@ -111,14 +113,15 @@ func (l labs) Close() error {
 // For that, each client must still use its own proxy after the next client in its process has
 // connected. An adapter that keeps its connection in a global variable fails this test.
 //
-// The error wraps executor.ErrSetup only if not even the first clients start, because any later
+// The error wraps executor.ErrSetup only if the first set of clients fails to start. Any later
 // failure merely shows that the processes cannot be shared.
 func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
 	first := executor.RunSpec{Subject: l.subject, Scenario: s, Placement: executor.Shared}
 	second := first
 	second.Play = func(*executor.Driver) error { return nil }
 	var started, hasServer bool
-	// While the first clients exist, start a second set in the same processes. Then use the first.
+	// While the first clients exist, start a second set in the same processes. Then let the first
+	// clients acquire and release a lock.
 	first.Play = func(d *executor.Driver) error {
 		started = true
 		hasServer = d.HasServer()
