@@ -11,7 +11,9 @@
 //
 // The victim is the client that a probe's faults hit, the contender competes with it for the lock,
 // and the observer tries the lock to test that it is taken or free. A fixed lease is one that the
-// library does not renew in the background.
+// library does not renew in the background. A burst is a script in which all clients acquire and
+// release the lock as fast as they can. A unit of work is one request or line of output by which a
+// replica acts as the holder.
 //
 // A change to an entry, even to its rounding, moves the calls of every probe that uses it, and so
 // can change simulated traces and the IDs of findings.
@@ -25,41 +27,43 @@ import "time"
 // lets the history show that the limit was exceeded, and not merely reached.
 func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(limit) * 1.125) }
 
-// MaxStretch is the most by which a wait is extended to make up for stalls of the host, so that a
-// probe ends even on a host that hardly runs it.
+// MaxStretch is the most by which a wait with the given limit is extended to make up for stalls of
+// the host. With this bound, a probe ends even on a badly overloaded host.
 func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 
-// MinStretch is the least by which a wait is extended, if it is extended at all. Smaller steps would
-// be useless, because measuring stalls is slow, and a stall is noticed only when it ends.
+// MinStretch is the least by which a wait is extended, if it is extended at all. Smaller extensions
+// would be useless, because measuring stalls is slow, and a stall is noticed only when it ends.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
 // ---- All probes: the length and size of faults ----
 
-// BriefFault is how long a fault lasts that should do no harm. It is less than the default timeout
+// BriefFault is the length of a fault that should do no harm. It is less than the default timeout
 // of a request, which is a sixth of the ttl.
 func BriefFault(lease time.Duration) time.Duration { return lease / 8 }
 
-// StoreShift is how far the store's clock is set ahead, or its replica lags. It is more than a whole
-// lease, so that the fault spans a lease however recently it was renewed.
+// StoreShift is how far the store's clock is set ahead, or how far a copy of the store lags behind.
+// It is more than a whole lease, so that even a lease that has just been renewed is affected.
 func StoreShift(period time.Duration) time.Duration { return 2 * period }
 
-// LibraryClockShift is how far the clock of a library's client is set wrong. It exceeds any
-// allowance for skew that is proportional to the lease, and any wait of a script.
+// LibraryClockShift is how far the clock of a library's client is set wrong. It exceeds any wait of
+// a script. It also exceeds the margin that a library allows for clock skew, if that margin is
+// proportional to the lease.
 func LibraryClockShift(period time.Duration) time.Duration { return 60 * period }
 
 // LeaderClockShift is like LibraryClockShift, for a replica of an application with a leader.
 func LeaderClockShift(lease time.Duration) time.Duration { return 100 * lease }
 
-// TaskClockShift is how far the clock of a replica that takes tasks is set wrong. It is enough to
-// make any lease look expired. More would move a scheduled task beyond the end of the probe.
+// TaskClockShift is like LibraryClockShift, for a replica of an application with tasks. It is
+// enough to make any lease look expired. More would move a scheduled task beyond the end of the
+// probe.
 func TaskClockShift(period time.Duration) time.Duration { return 2 * period }
 
 // Latency is the delay, each way, of a replica's slow network. A round trip then takes half a
 // lease, so a renewal is late but can still succeed.
 func Latency(lease time.Duration) time.Duration { return lease / 4 }
 
-// RaceDelay is how long a request or reply that concerns a task is delayed to widen a race. It is
-// too short to excuse a second run of the task.
+// RaceDelay is how long a request or reply about a task is delayed, in order to widen a race. The
+// delay is too short for a lease to expire, so it does not excuse running the task twice.
 func RaceDelay(lease time.Duration) time.Duration { return min(lease/5, time.Second/2) }
 
 // ---- Libraries: holds ----
@@ -71,12 +75,12 @@ func PastExpiry(period time.Duration) time.Duration { return 7 * period / 6 }
 // Overstay is a time that clearly outlasts a lease that is not renewed.
 func Overstay(period time.Duration) time.Duration { return 3 * period / 2 }
 
-// LongHold shows a lock that fails to renew, in the second period, and a lock that renews only
-// once, in the third.
+// LongHold is the length of a hold that tests renewals. A lock that never renews is lost in the
+// second period, and a lock that renews only once is lost by the third.
 func LongHold(period time.Duration) time.Duration { return 3 * period }
 
-// Marathon is the longest hold. It shows a lock that allows only a number of renewals, or whose
-// renewals each add a little less time than has passed.
+// Marathon is the longest hold. It exposes a lock that allows only a limited number of renewals. It
+// also exposes a lock whose renewals each add a little less time than has passed.
 func Marathon(period time.Duration) time.Duration { return 25 * period }
 
 // FullTurn is how long the contender holds each fixed lease when it keeps the victim waiting. It is
@@ -91,7 +95,8 @@ func Burst(period time.Duration) time.Duration { return 3 * period }
 // such a lock, so the burst needs the time for thousands of grants.
 func BlindBurst(period time.Duration) time.Duration { return 20 * period }
 
-// BurstStall is how much of a burst the host must stall before that explains a lack of grants.
+// BurstStall is how long the host must stall during a burst for the stalls to explain why there
+// were few grants.
 func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 
 // ---- Libraries: short waits, which leave most of a lease for the next calls ----
@@ -104,30 +109,33 @@ func BriefWait(lease time.Duration) time.Duration { return lease / 6 }
 // lease is fixed. It is longer than BriefWait, because this wait is not extended for stalls.
 func FixedSettle(lease time.Duration) time.Duration { return lease / 3 }
 
-// Overtake limits the wait for a call to get past a delayed request of the same client. A client
-// with one connection never gets past, and its lease must survive the wait, even if made twice.
+// Overtake limits the wait for a call to get past a delayed request of the same client. In a client
+// with one connection, the call never gets past. The limit is short so that the client's lease
+// survives two such waits.
 func Overtake(lease time.Duration) time.Duration { return lease / 8 }
 
-// Cancel limits the wait for a canceled call to return while its message is held back. It is more
-// than the default timeout of a request, so a call that ignores its cancellation can time out.
+// Cancel limits the wait for a canceled call to return, while a fault holds back its request or
+// reply. It is more than the default timeout of a request, so a call that ignores its cancellation
+// can time out.
 func Cancel(lease time.Duration) time.Duration { return lease / 3 }
 
-// EarlyCancel is like Cancel, but lets the message arrive well before its request times out.
+// EarlyCancel is like Cancel, but so short that the delayed request or reply arrives well before
+// the request times out.
 func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 4 }
 
 // ---- Libraries: the age of a lease ----
 
-// RetryAge is how long after a fault the victim tries the lock again. If the try adopts a record
-// that the failed call has left, and does not renew it, the lease is short by this much, which is
-// enough to show.
+// RetryAge is how long after a fault the victim tries the lock again. The call that the fault hit
+// may have left a record in the store. If the try adopts that record without renewing it, the new
+// lease ends early by RetryAge, which is enough for the checker to notice.
 func RetryAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // RenewalAge is how long a fixed lease is held before it is renewed manually. A renewal directly
 // after the grant would hardly move the expiry, and so could not show that it extends the lease.
 func RenewalAge(lease time.Duration) time.Duration { return lease / 2 }
 
-// MaxRivalAge is the age at which the contender gives up a fixed lease, because the lease might
-// expire during the calls that are meant to meet it.
+// MaxRivalAge is the age at which the contender gives up a fixed lease. An older lease might expire
+// during the victim's next calls, which need the contender to hold the lock.
 func MaxRivalAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // MinRivalValidity is how much of its lease the contender must have left when a delayed grant
@@ -136,16 +144,17 @@ func MinRivalValidity(lease time.Duration) time.Duration { return lease / 2 }
 
 // ---- Libraries: how often the lock is tried or a lease is queried ----
 
-// ChallengeEvery is the interval between the observer's tries during a long hold. A lease that
-// lapses between two renewals has several chances to show.
+// ChallengeEvery is the interval between the observer's tries during a long hold. If the lease
+// keeps lapsing between renewals, several tries have a chance to hit such a lapse.
 func ChallengeEvery(period time.Duration) time.Duration { return period / 4 }
 
 // QueryEvery is the interval at which a holder is asked whether its lease is valid. It bounds how
 // long the holder's belief goes unrecorded.
 func QueryEvery(lease time.Duration) time.Duration { return lease / 8 }
 
-// TryEvery is the interval between the observer's tries of a lock that should become free. Several
-// tries fit into the quarter of a period for which a released lock may stay held.
+// TryEvery is the interval between the observer's tries of a lock that should become free. The
+// checker lets a lock stay held for a quarter of a period after its release, and several tries fit
+// into that time.
 func TryEvery(lease time.Duration) time.Duration { return lease / 12 }
 
 // MeasureEvery is the interval between the observer's tries of a crashed holder's lock. The last
@@ -158,34 +167,36 @@ func RapidTryEvery(lease time.Duration) time.Duration { return lease / 50 }
 
 // ---- Libraries: waiting for a client's regular requests ----
 
-// RenewalGap is a time in which a client that still renews a lease sends a request, even if the
-// renewal is late. Half a period is the minimum, because the measured interval may be too short.
+// RenewalGap is the longest expected time between two requests of a client that renews a lease,
+// allowing for a late renewal. It is at least half a period, because renewEvery is measured and may
+// be too short.
 func RenewalGap(renewEvery, period time.Duration) time.Duration {
 	return max(3*renewEvery/2, period/2)
 }
 
-// PollGap is a time in which a client that still polls sends a request, even if the poll is late.
-// It is at most BriefWait, so that a slow poller does not hold up every probe.
+// PollGap is the longest expected time between two requests of a client that polls, allowing for a
+// late poll. It is at most BriefWait, so that a slow poller does not hold up every probe.
 func PollGap(pollEvery, lease time.Duration) time.Duration {
 	return min(3*pollEvery/2, BriefWait(lease))
 }
 
-// NextRenewals is how long a holder gets to learn of a lost lease from its renewals. It covers two,
-// because the first may already have been under way.
+// NextRenewals is how long a holder gets to learn of a lost lease from its renewals. It covers two
+// renewals, because the first may already have been under way when the lease was lost.
 func NextRenewals(renewEvery time.Duration) time.Duration { return 2 * renewEvery }
 
 // ---- Applications: waiting for replicas ----
 
-// FirstStart is how long a program may need to start while nothing is known about it, if its lease
-// is long. Some programs wait for a lease or more before they first work.
+// FirstStart is how long a replica may need to start. It applies until the application has been
+// measured. Some applications wait for a lease or more before they first work. The entry matters
+// only for a long lease, because the caller also applies a fixed minimum.
 func FirstStart(lease time.Duration) time.Duration { return 10 * lease }
 
-// Start is how long a replica may need from its start to its first request or work: twice the time
-// that was measured, and a lease for which it may wait first.
+// Start is how long a replica may need from its start to its first request or work. It is twice the
+// measured startup time, plus one lease, because a replica may wait out a lease before it acts.
 func Start(startup, lease time.Duration) time.Duration { return 2*startup + lease }
 
 // Attempt is how long a replica gets for one attempt at the lock while the victim is held up. It is
-// too short to cost the victim a lease that it has.
+// so short that a victim with a lease keeps that lease.
 func Attempt(lease time.Duration) time.Duration { return lease / 4 }
 
 // RestOfAttempt is how long a standby gets, after its first request, to finish its first attempt at
@@ -200,18 +211,20 @@ func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 
 // overlap with the former leader is long enough to show.
 func SuccessorWork(lease time.Duration) time.Duration { return lease / 3 }
 
-// NextTasks is the time that a wait adds for the replicas to come to a task, given the longest time
-// between two tasks. It covers two, because a replica may just have missed the first.
+// NextTasks is added to a wait, so that the replicas have the time to reach their next task. The
+// argument is the longest time between two tasks. The result covers two such intervals, because a
+// replica may just have missed a task.
 func NextTasks(every time.Duration) time.Duration { return 2 * every }
 
 // ---- Applications: telling a leader from replicas that take turns ----
 
-// LeaderGap is the time between two units of work from which on a replica may be no leader, because
-// a leader works several times in a lease.
+// LeaderGap is a threshold for the time between two units of work. A replica with gaps this long or
+// longer is possibly not a leader, because a leader works several times in a lease.
 func LeaderGap(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// SkipOverMean is the gap in a replica's work that shows that it left out a unit, given the mean gap.
-// A skipped unit doubles the gap, and the threshold is lower because the units are not evenly spaced.
+// SkipOverMean returns how long a gap in a replica's work must be to show that the replica skipped
+// a unit of work. The argument is the mean gap. A skipped unit doubles the gap, and the threshold
+// is lower because the units are not evenly spaced.
 func SkipOverMean(mean time.Duration) time.Duration { return mean * 4 / 3 }
 
 // SkipOverLongest is like SkipOverMean, given the longest gap in a run without faults.
@@ -219,26 +232,29 @@ func SkipOverLongest(longest time.Duration) time.Duration { return longest * 3 /
 
 // ---- Measuring a lock ----
 
-// SlowTakeover is the takeover time above which a measurement on a stalling host is repeated,
-// because the stalls may have lengthened it, and every limit with it.
+// SlowTakeover is a threshold for the measured time of a takeover. A longer time is measured again
+// if the host stalled. The stalls may have lengthened the takeover, and so every limit that is
+// derived from it.
 func SlowTakeover(ttl time.Duration) time.Duration { return ttl * 5 / 4 }
 
 // SlowHandOff is like SlowTakeover, for the time of a hand-off.
 func SlowHandOff(ttl time.Duration) time.Duration { return ttl / 8 }
 
-// OutlastsCrash is how long a crashed holder's lock must stay taken to show that it ends by expiry,
-// and not with the connection. It is less than the ttl, because a measured lease is a lower bound.
+// OutlastsCrash is how long a crashed holder's lock must stay taken to show that the lock ends by
+// expiry, and not with the holder's connection. It is less than the ttl, because the measured time
+// may be shorter than the real lease.
 func OutlastsCrash(ttl time.Duration) time.Duration { return ttl * 3 / 4 }
 
-// MinMeasuredLease is the shortest measured lease that is plausible for a takeover time. A shorter
-// one means that the tries waited for the lock, so that no refusal showed how long it was taken.
+// MinMeasuredLease is the shortest measured lease that is plausible, given the time of a takeover.
+// The lease is measured up to the observer's last refused try. A much shorter result means that the
+// tries waited for the lock instead of being refused.
 func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 4 }
 
 // SameCall is the gap up to which two requests count as parts of one renewal or poll. No library
 // renews or polls that often.
 func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 
-// BeforeTimeout is a time after a request within which its client has surely not given up on it.
+// BeforeTimeout is the age up to which a request has surely not timed out in its client.
 func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
 // ---- Scheduling probes, and telling the user how long they take ----
@@ -250,13 +266,14 @@ func Congestion(requestTimeout time.Duration) time.Duration { return requestTime
 // LibraryProbe is about how long a probe of a library takes.
 func LibraryProbe(lease time.Duration) time.Duration { return 4 * lease }
 
-// ApplicationProbe is about how long a probe of an application takes, given the length of the run
-// that measured a crash. If nobody took over in that run, it was much longer than a probe, so the
-// limit for a takeover caps the estimate.
+// ApplicationProbe is about how long a probe of an application takes. crashRun is the length of the
+// run that measured the takeover after a crash. If nobody took over, that run was much longer than
+// a probe. So the estimate is capped by means of workLimit, the longest wait for some replica to
+// work.
 func ApplicationProbe(crashRun, workLimit time.Duration) time.Duration {
 	return min(2*crashRun, workLimit*3/2)
 }
 
 // OverdueExpiry is how long the lock or task of a crashed holder may stay taken before the user is
-// told. A lease of ttl would have expired long before.
+// told why the measurement takes so long. A lease of ttl would have expired long before.
 func OverdueExpiry(ttl time.Duration) time.Duration { return 2 * ttl }
