@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 )
 
-// all returns the workloads. A subject gets the first one that takes it. The last three take every
-// subject between them, so a new workload goes first.
+// all returns the workloads. A subject gets the first one that takes it. Every subject is taken by
+// tasks, leader or library, so a new workload must be listed before those.
 func all() []workload.Workload {
 	return []workload.Workload{
 		tasks.Workload{},
@@ -33,8 +33,8 @@ func ForSubject(subject subjects.Subject) workload.Workload {
 	panic("no workload takes the subject " + subject.Name)
 }
 
-// ForKind returns what names the failures in runs of the given kind. A history that was recorded
-// elsewhere may have a kind that no workload has; its failures get the default names.
+// ForKind returns the Namer for runs of the given kind. A history that was recorded by another tool
+// may have a kind that no workload has; its failures get the default names.
 func ForKind(kind history.Kind) workload.Namer {
 	if w := find(kind); w != nil {
 		return w
