@@ -15,8 +15,9 @@ const (
 	// StartupTime is how long a client may need to start and connect, or to reconnect after a fault.
 	StartupTime = 10 * time.Second
 
-	// WorkSlack is how much later than it began a unit of work may be recorded, on a host that does
-	// not stall. The delay arises because a replica's output has to be written and read first.
+	// WorkSlack is the longest delay between the start of a unit of work and the time recorded for
+	// it, on a host that does not stall. The delay arises because a replica's output has to be
+	// written and read first.
 	WorkSlack = 50 * time.Millisecond
 
 	// unmeasuredTakeover is how long a takeover may take if nothing is known about the lease. Some
@@ -47,21 +48,22 @@ func renewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 10 }
 
 // ShortestRenewedLease is how long a renewed lease must last if its holder crashes right after the
-// grant. The lease may belong to a session that is older than the grant, and so be half over.
+// grant. Some libraries tie all leases of a client to one session with the store. That session may
+// be halfway to its expiry at the time of the grant.
 func ShortestRenewedLease(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// OldestGrantRequest is how long before the return of an acquire its lease is assumed to start at
-// most, if no fault delayed the acquire. A lease normally starts with the last request of the
-// acquire. But that request may be a watch that was sent long before the lock became free.
+// OldestGrantRequest limits how far back the start of a lease is dated, counted from the return of
+// an acquire that no fault delayed. A lease normally starts with the last request of the acquire.
+// But that request may be a watch, which was sent long before the lock became free.
 func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 
 // LeaseStartSlack is how long before the last request of an acquire its lease may have started. An
 // attempt may take several requests, and the lease may count from the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// TakeoverWindow is how soon another client must be granted the lock after a holder was kept from
-// renewing, if the missed renewal is to explain that grant. expiry is [Timing.Expiry]. A holder
-// that still has the lock after twice the time of a takeover must have renewed its lease again.
+// TakeoverWindow applies when a fault has kept a holder from renewing. The missed renewal explains
+// a grant to another client only if the grant comes within this time after the fault. A holder that
+// has kept the lock for longer must have renewed its lease since. The argument is [Timing.Expiry].
 func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
 
 // Tied reports whether the profile m shows a lock that ends with its holder's connection or
@@ -70,8 +72,9 @@ func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
 
-// MeasuredLeaseKind returns the kind of lease that the profile m suggests. The result serves as
-// advice to the user, because the checker makes allowances only for a kind that was declared.
+// MeasuredLeaseKind returns the kind of lease that the profile m suggests. The result is only
+// advice to the user. The checker makes allowances for the declared kind of lease, and never for
+// the measured kind.
 func MeasuredLeaseKind(m history.Profile, ttl time.Duration) history.LeaseKind {
 	switch {
 	case m.Permanent:
@@ -115,14 +118,14 @@ type Timing struct {
 	Unblock time.Duration
 	// Silence is how long a client may go on sending requests for a lock that it has given up.
 	Silence time.Duration
-	// Brief is how long faults must last to keep a holder from renewing in time. A shorter fault is
-	// called brief, and should not cost the holder its lease.
+	// Brief is the length below which a fault is called brief. A brief fault leaves a holder enough
+	// time to renew, and so should not cost the holder its lease.
 	Brief time.Duration
 	// livenessTimeout is the result of LivenessTimeout if there was no fault.
 	livenessTimeout time.Duration
 }
 
-// NewTiming returns the limits for a lock with the profile m that was asked for leases of ttl.
+// NewTiming returns the limits for a lock, given its profile m and the ttl that it was asked for.
 func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	var t Timing
 	t.Period = max(ttl, m.Takeover.D())
@@ -131,16 +134,18 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 		t.Lease = m.Lease.D()
 	}
 
-	// A lock is held to its measured lease only if that exceeds the ttl by more than a second,
-	// because some servers round a lease up to whole seconds.
+	// A lease must last for nearly the ttl, or for nearly its measured length if that is longer. A
+	// second is taken off the measured length, because some servers round a lease up to whole
+	// seconds.
 	t.ShortestLease = ShortestFixedLease(max(ttl, m.Lease.D()-time.Second))
 
 	// A hand-off may take twice as long as it did when it was measured. A waiter that polls may need
-	// a whole polling interval to notice a free lock, because it may have been lucky then.
+	// a whole polling interval to notice a free lock, even if it happened to poll at once in the
+	// measurement.
 	slowHandOff := 2 * m.HandOff.D()
 	notice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
 
-	// A takeover may take half as long again as usual, because servers expire leases late.
+	// A takeover may take one and a half times as long as usual, because servers expire leases late.
 	t.Expiry = 3*t.Period/2 + notice
 
 	// Release and WakeUp must end well before the lease does. Otherwise the expiry of the lease
@@ -149,15 +154,17 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
 
 	// Unblock stays within the shortest lease, because a longer limit would hide that a waiter had
-	// to wait for an expiry. It is longer only for a waiter that is slow to notice a free lock.
+	// to wait for an expiry. Unblock exceeds the shortest lease only if waiters are slow to notice a
+	// free lock.
 	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.
 	t.Silence = 3 * t.Period
 
-	// A fault may begin just when a renewal is due. That is taken to be between one and two thirds
-	// into the lease, and halfway if no renewal was seen. After the fault, the holder needs a sixth
-	// of the lease to renew. A brief fault fits between the two.
+	// In the worst case, a fault begins just when a renewal is due. The renewal is assumed to be due
+	// after the measured interval, but between one and two thirds into the lease, or halfway if no
+	// renewal was seen. After the fault, the holder needs a sixth of the lease to renew. What
+	// remains of the lease is the time that a brief fault may take.
 	renewalDue := min(max(cmp.Or(m.RenewEvery.D(), ttl/2), renewalInterval(ttl)), 2*ttl/3)
 	t.Brief = ttl - renewalDue - ttl/6
 
@@ -183,7 +190,8 @@ const (
 
 // LivenessTimeout returns how long a client may need to acquire a lock that nobody holds, or to
 // learn that it has lost a lock. After a fault, the timeout includes the time for a leftover lease
-// to expire, or the time to reconnect if that is longer and the fault hit the client.
+// to expire. If the fault hit the client itself, that extra time is at least StartupTime, so that
+// the client can reconnect.
 func (t Timing) LivenessTimeout(scope FaultScope) time.Duration {
 	switch scope {
 	case OtherClient:
@@ -194,14 +202,15 @@ func (t Timing) LivenessTimeout(scope FaultScope) time.Duration {
 	return t.livenessTimeout
 }
 
-// CallLimit returns how long a call may take that does not wait for the lock, such as a release.
+// CallLimit returns the time limit for a call that does not wait for the lock, such as a release.
 // It is at least StartupTime, because any call may have to open a connection.
 func (t Timing) CallLimit(scope FaultScope) time.Duration {
 	return max(t.LivenessTimeout(scope), StartupTime)
 }
 
 // TakeoverLimit returns how long to wait for the lock of a crashed holder, while the time of a
-// takeover is still being measured. The limit follows from the lease if the holder has reported one.
+// takeover is still being measured. If the holder has reported when its lease ends, the limit
+// follows from that lease.
 func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 	if m.Deadline {
 		return NewTiming(m, max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
@@ -215,9 +224,9 @@ func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 // It is twice the longest time that was measured, because the measurement is short.
 func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 
-// longestWorkGap is the longest time between two units of work in which a replica is assumed to
-// have kept the lock. In half a lease, it could have lost the lock and got it back. A job has no
-// such limit, because it takes the lock only once.
+// longestWorkGap is the longest gap between two units of work across which a replica is assumed to
+// have kept the lock. In a gap of more than half a lease, the replica could have lost the lock and
+// got it back. There is no limit for a job, a replica that takes the lock once, works, and exits.
 func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	if w.Job {
 		return history.Forever
@@ -225,8 +234,9 @@ func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	return max(ttl/2, longestUsualGap(w))
 }
 
-// ReplicaNotice is how long a replica that has lost its lease during a pause may go on working,
-// counted from its first request after the pause. Its next renewal must reveal the loss.
+// ReplicaNotice is how long a replica may go on working after it has lost its lease during a pause.
+// The time counts from the replica's first request after the pause. It is one interval between
+// renewals, because the next renewal must reveal the loss.
 func ReplicaNotice(ttl time.Duration) time.Duration { return renewalInterval(ttl) }
 
 // WorkLimit returns how long it may take until some replica works, once no fault prevents that.
@@ -239,9 +249,10 @@ func WorkLimit(m history.Profile, ttl time.Duration) time.Duration {
 	return limit + m.Work.Startup.D() + longestUsualGap(m.Work)
 }
 
-// TaskTimeout returns how long idle replicas may need to take a task and finish it. If no lease is
-// declared, the timeout is at least TakeoverLimit: many queues look for expired leases only now
-// and then, so one measured takeover may have been unusually fast. p.Profile must not be nil.
+// TaskTimeout returns how long idle replicas may need to take a task and finish it. If no kind of
+// lease is declared, the timeout is at least TakeoverLimit. Many task queues look for expired
+// leases only now and then, so the one takeover that was measured may have been unusually fast.
+// p.Profile must not be nil.
 func TaskTimeout(p *history.Params) time.Duration {
 	m := *p.Profile
 	limit := WorkLimit(m, p.TTL)
@@ -251,45 +262,50 @@ func TaskTimeout(p *history.Params) time.Duration {
 	return limit + m.Work.Tasks.Length.D()
 }
 
-// TaskMargin returns how long a replica may own a task before it begins the task, and again after
-// it is done. Replicas fetch tasks in advance, and acknowledge them in batches. The margin is one
-// [Timing.Period], but at most StartupTime. p.Profile must not be nil.
+// TaskMargin returns how long a replica may own a task without running it, both before the task
+// begins and after the task ends. Replicas fetch tasks in advance, and acknowledge them in batches.
+// The margin is one [Timing.Period], but at most StartupTime. p.Profile must not be nil.
 func TaskMargin(p *history.Params) time.Duration {
 	return min(NewTiming(*p.Profile, p.TTL).Period, StartupTime)
 }
 
 // Promises: the guarantees that a lock declares in history.Promises.
 
-// LongestReportedLease is the longest remaining lease that a refused acquire may report for the
-// holder. It exceeds the ttl by the drift of two clocks, the holder's and the caller's.
+// LongestReportedLease applies when a refused acquire reports how much is left of the holder's
+// lease. It is the longest time that may be reported, and exceeds the ttl by the drift of two
+// clocks, the holder's and the caller's.
 func LongestReportedLease(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + p.NoticeSlack
 }
 
-// LongestOwnLease is the longest validity that a holder may report right after a renewal. The
-// checker subtracts the true time since that renewal, which the holder measures on its own clock.
-// So this limit allows for one drift more than LongestReportedLease.
+// LongestOwnLease is the longest validity that a holder may report right after a renewal. For a
+// later report, the checker subtracts the true time since the renewal. The holder measures that
+// time on its own clock, which may drift. So this limit exceeds LongestReportedLease by the drift
+// of one more clock.
 func LongestOwnLease(p *history.Params) time.Duration { return LongestReportedLease(p) + p.MaxDrift() }
 
 // WaitToSeeHolder is how long an acquire must have waited before it is expected to know that the
 // lock is held. A shorter wait may have ended before the first reply came.
 func WaitToSeeHolder(ttl time.Duration) time.Duration { return ttl / 4 }
 
-// HeldBeforeWait is how long before an acquire another client must have got the lock, if the
-// acquire is expected to report that holder. A client may not have heard of a newer grant yet.
+// HeldBeforeWait is how long a client must already have held the lock when another client's acquire
+// begins. Only then is the acquire expected to report that holder. The acquiring client may not yet
+// have heard of a more recent grant.
 func HeldBeforeWait(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // QuietAfterHealing is how long after the end of all faults a lock may still be taken because of
-// them. A late request may take the lock for up to one ttl, and its lease lasts for another.
+// them. A delayed request may still acquire the lock up to one ttl after the faults, and its lease
+// lasts for another ttl.
 func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
 
-// Failover is how long a waiter may need to take over from a crashed holder in a random run. It
-// waits out one ttl with the drift of two clocks, polls once more, and then reads and writes.
+// Failover is how long a waiter may need to take over from a crashed holder in a random run. The
+// waiter waits for one ttl plus the drift of two clocks, polls once more, and then reads and
+// writes.
 func Failover(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
 }
 
-// LongestRetryGap is the longest time between two acquires of a client that count as one wait for
-// the lock, given the limit on such a wait. A client that asks less often is away for too much of
-// that limit to be sure of noticing that the holder has died.
+// LongestRetryGap is the longest gap between two acquires of a client for which both still count as
+// one wait for the lock. The argument is the time limit for such a wait. A client that leaves
+// longer gaps is absent for so much of that time that it may not notice that the holder has died.
 func LongestRetryGap(waitLimit time.Duration) time.Duration { return waitLimit / 2 }

@@ -7,9 +7,10 @@
 // The comments use these terms:
 //
 //   - The ttl is the length of the lease that the lock was asked for.
-//   - A profile ([history.Profile]) is what runs without faults have measured about a lock, such
-//     as the time of a takeover. Many limits grow with it, so that a slow lock is not taken for a
+//   - A profile ([history.Profile]) is what was measured about a lock before it was probed, such as
+//     the time of a takeover. Many limits grow with it, so that a slow lock is not taken for a
 //     broken one.
 //   - A replica is one instance of an unmodified application. The history does not show its calls
-//     of the lock. It shows units of work, such as lines of output, or the tasks that it runs.
+//     of the lock. It shows units of work, such as lines of output, or the tasks that the replica
+//     runs.
 package limits

@@ -22,8 +22,9 @@ type WorkInterval struct {
 	// After is the time of the process's last unit of work before From. If there is none, it is the
 	// time at which the process started.
 	After time.Duration
-	// MayContinue reports that this interval may really continue the previous interval of its
-	// process, because the gap between them is too long only if stalls of the host are counted.
+	// MayContinue reports that this interval and the previous one of its process may really be one
+	// interval. The gap between them is short enough for that once the stalls of the host are
+	// subtracted.
 	MayContinue bool
 }
 
