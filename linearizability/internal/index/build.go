@@ -22,24 +22,27 @@ type builder struct {
 	// open has, for each client, the calls that are in progress.
 	open map[int][]*Call
 	// active has, for each client, the grants that have not ended by a release, a loss signal or a
-	// crash. A grant that has only expired is still active, because its loss signal is still due.
+	// crash. A grant that has only expired is still active, because its holder has yet to get the
+	// loss signal.
 	active map[int][]*Grant
 }
 
-// A process is a sequence of operations of one client. As in Jepsen, a client continues as a new
-// process after a crash, or after an acquire or a release with an unknown outcome.
+// A process is a sequence of operations of one client. As in the testing tool Jepsen, a client
+// continues as a new process after a crash, or after an acquire or a release with an unknown
+// outcome.
 type process struct {
 	client int
 	// crashes is how often the client had crashed before the first event of the process. Any
 	// further crash ends the process.
 	crashes int
-	// ended means that an acquire or a release had an unknown outcome, so that the process must not
-	// acquire again.
+	// The field ended is true if an acquire or a release had an unknown outcome, so that the process
+	// must not acquire again.
 	ended bool
 }
 
 // New validates h and returns its index. If h is malformed, New returns an error together with a
-// partial index, which has the events before the offending event and none of the derived bounds.
+// partial index. That index covers the events before the offending event, and its Bounds have not
+// been derived.
 func New(p *history.Params, h history.Events) (*Index, error) {
 	x := &Index{
 		Events:  h,
@@ -118,8 +121,9 @@ func (b *builder) add(i int, e *history.Event) error {
 	case history.OpCrash:
 		b.crash(i, e)
 	case history.OpGiveUp:
-		// The give-up applies to the calls of its process on the lock. The calls that only probes
-		// make belong to no process, so it applies to all of those on the lock.
+		// A give-up cancels the calls that its process has open on the lock. It also cancels the
+		// client's open calls on the lock that only probes make, such as a reentrant acquire, because
+		// those calls belong to no process.
 		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
 	default:
 		return b.update(i, e, g)
@@ -128,8 +132,8 @@ func (b *builder) add(i int, e *history.Event) error {
 }
 
 // addOfProbe adds an event that matters only in a probe (see history.Op.OfProbe). Only the calls
-// among these events are indexed, such as a manual renewal or a reentry. They belong to no process,
-// so a result is matched with its invoke by client, operation and lock.
+// among these events are indexed, such as a manual renewal or a reentrant acquire. They belong to
+// no process, so a result is matched with its invoke by client, operation and lock.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
 	case !b.params.Kind.IsProbe():
@@ -187,8 +191,9 @@ func (b *builder) lock(name string) *Lock {
 	return b.ByName[name]
 }
 
-// isOf reports whether the event e belongs to the open call k. Besides its operation, a call is
-// identified by its grant if it has a grant, and otherwise by its process and lock.
+// isOf reports whether the event e belongs to the open call k. Both must have the same operation.
+// If k acts on a grant, e must name that grant. Otherwise e must have the same process and lock as
+// k.
 func isOf(e *history.Event, k *Call) bool {
 	if k.Grant != 0 {
 		return k.Op == e.Op && k.Grant == e.Grant
@@ -225,7 +230,7 @@ func (b *builder) invoke(i int, e *history.Event, g *Grant) error {
 		l := b.lock(e.Lock)
 		l.Acquires = append(l.Acquires, k)
 	case history.OpInspect:
-		b.lock(e.Lock) // add the lock now, because no acquire may ever add it
+		b.lock(e.Lock) // add the lock now, in case nobody ever acquires it
 	case history.OpRelease:
 		// The hold ends at the invoke, because the client stops relying on the lock when it asks to
 		// release it.
@@ -269,9 +274,9 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	return k
 }
 
-// end ends the open calls of e's client for which matches returns true. e is either the result of
-// those calls or a crash, which leaves them without a result. end returns the last call that it
-// ended, or nil if no call matched.
+// end ends each open call of e's client that satisfies the predicate matches. e is either the
+// result of those calls or a crash, which leaves them without a result. end returns the last call
+// that it ended, or nil if no call matched.
 func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
 	for _, k := range b.open[e.Client] {
 		if matches(k) {
@@ -299,16 +304,16 @@ func (b *builder) addAttempt(k *Call) {
 	}
 }
 
-// cancel records that e asks some open calls of its client to return: the calls for which matches
-// returns true. e is a give-up, a cancellation or the invoke of a close.
+// cancel records that e asks some open calls of its client to return. The predicate matches selects
+// those calls. e is a give-up, a cancellation or the invoke of a close.
 func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 	for _, k := range b.open[e.Client] {
 		if !matches(k) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
-		// The first give-up of an acquire stays its GiveUpEvent, but a close is replaced by a later
-		// event.
+		// Once GiveUpEvent is a give-up, it does not change any more. If it is only a close, a later
+		// give-up or close replaces it.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}
@@ -360,11 +365,12 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 		g.Extended = max(g.Extended, sent)
 	case e.Op == history.OpRenew && e.Phase == history.Fail:
 		g.addLoss(i)
-		// The failure proves that the store has dropped the lease only if the lease cannot have
-		// expired by the holder's clock, because a library may refuse to renew an expired lease
-		// without asking the store. The first such failure is kept. The exception is a renewal that
-		// was invoked at the very instant of the grant: it may have preceded the grant, so a later
-		// failure replaces it.
+		// g.Refusal must prove that the store has dropped the lease. A library may refuse to renew an
+		// expired lease without asking the store, so a failure counts only if the lease cannot have
+		// expired by the holder's clock.
+		//
+		// The first failure that counts is kept, with one exception. A renewal that was invoked at the
+		// very instant of the grant may have preceded the grant, so a later failure replaces it.
 		first := g.Refusal == &noCall || g.Refusal.From <= g.Acquire.To
 		if first && g.Expire == Never && k.To < g.Extended+OrForever(b.params.Promises.ShortestHold) {
 			g.Refusal = k
@@ -402,8 +408,8 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		}
 		g.Expire = Never
 		g.Lost = Never
-		// The last answer "valid" may have come after the old hold had ended, so it says nothing
-		// about that hold.
+		// The holder may have been told that its lease is valid after the old hold had ended. That
+		// answer would describe the resumed lease, so it must not confirm the old hold.
 		h.Confirmed = 0
 		// The new hold gets no token, because the library may have taken a new lease.
 		b.beginHold(i, e, g)
@@ -445,8 +451,9 @@ func (b *builder) beginHold(i int, e *history.Event, g *Grant) *Hold {
 }
 
 // endHold ends the current hold of g with the event e, unless the hold has already ended. It also
-// removes g from the active grants, unless e is an expiry: after an expiry the loss signal is still
-// due, so a later crash or close must still be recorded in g.
+// removes g from the active grants, unless e is an expiry. After an expiry the holder must still
+// get the loss signal, unless its client crashes or is closed first. So g stays active, in order to
+// record such a crash or close.
 func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 	if h := g.LastHold(); h.Ended < 0 {
 		h.To = e.Time()

@@ -21,7 +21,8 @@ type Call struct {
 	// Grant is the ID of the grant that the call acts on, as a renewal or a release does. It is 0
 	// for other calls, including acquires.
 	Grant int64
-	// Began and Ended are the events at From and To. Ended is -1 if the call never ended.
+	// Began and Ended are the events at which the call began and ended. Ended is -1 if the call never
+	// ended.
 	Began, Ended int
 	// Finished is To, or the end of the history if that is earlier.
 	Finished time.Duration
@@ -30,20 +31,21 @@ type Call struct {
 	Result *history.Event
 	// Canceled is when the caller first canceled the call or closed the client, or Never.
 	Canceled time.Duration
-	// GiveUpEvent is the event that tells an acquire to stop waiting, or -1. It is the caller's
-	// give-up if there is one, and otherwise the last close of the client during the call. If the
-	// caller had closed the client before the call, it is the invoke itself.
+	// GiveUpEvent is the event that tells an acquire to stop waiting, or -1. Normally that is the
+	// event at which the caller gave up (history.OpGiveUp). Without such an event, it is the last
+	// close of the client during the acquire. If the caller had already closed the client, it is the
+	// invoke of the acquire.
 	GiveUpEvent int
 	// Revived marks a stand-in that is not a call of the history. With some locks, a request that a
-	// fault has delayed can recreate a holder's key after the acquire has returned, whatever its
-	// result (see history.Cleanup). The stand-in is a copy of that acquire with an unknown outcome,
-	// and appears only in Lock.Attempts.
+	// fault has delayed can recreate a holder's key after the acquire has returned, even if the
+	// acquire failed (see history.Cleanup). The stand-in is a copy of that acquire with an unknown
+	// outcome, and appears only in Lock.Attempts.
 	Revived bool
 
 	// process is the process that made the call. See history.Event.Process.
 	process int
-	// settled is the last time at which the call may take effect. It is set for releases and for
-	// the attempts that are in doubt (see Index.settle), and is -1 if the call cannot have had an
+	// settled is the last time at which the call may take effect. Index.settle sets it for releases,
+	// and for the calls in Lock.Attempts that are in doubt. It is -1 if the call cannot have had an
 	// effect.
 	settled time.Duration
 }
@@ -57,7 +59,8 @@ var (
 	noCall = Call{Span: Span{Never, Never}, Began: -1, Ended: -1, Result: &noResult, settled: -1}
 )
 
-// callNames has the names that messages use for the calls that the script of a probe can make.
+// callNames has an entry for each call that the script of a probe can make. The value is the name
+// of the call in messages.
 var callNames = map[history.Op]string{
 	history.OpAcquire: "acquire", history.OpRelease: "release", history.OpClose: "close", history.OpExtend: "renewal",
 	history.OpReenter: "reentrant acquire", history.OpLeave: "inner release", history.OpDowngrade: "downgrade",
@@ -80,8 +83,8 @@ func (k *Call) Succeeded() bool { return k.Result.Phase == history.OK }
 // reached its wait limit.
 func (k *Call) Refused() bool { return k.Result.Held || k.Result.TimedOut }
 
-// Failed reports whether k returned an error. Two answers do not count as errors: a refusal (see
-// Refused), and the answer that the library does not support an optional call.
+// Failed reports whether k returned an error. A refusal (see Refused) does not count as an error.
+// Nor does the answer that the library does not support a manual renewal or a reentrant acquire.
 func (k *Call) Failed() bool {
 	optional := k.Op == history.OpExtend || k.Op == history.OpReenter
 	unsupported := optional && k.Result.Phase == history.Info

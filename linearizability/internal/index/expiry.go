@@ -2,8 +2,8 @@ package index
 
 // A history records what the clients saw, and not what the store did. This file derives what the
 // store may have done unseen, always in the lock's favor: how early each grant may have ended (see
-// Bounds), and how late each call in doubt, whose outcome is unknown, may have taken effect. It
-// also computes deadlines that allow for pauses.
+// Bounds), and how late each call in doubt may have taken effect. It also computes deadlines that
+// allow for pauses.
 //
 // Two terms recur. Tampering is a change of the lock's record by something other than a client. A
 // retake is an acquire that gives a client a lease which the client already has (see findRetakes).
@@ -64,8 +64,8 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 		disturbed := slices.ContainsFunc(disturbances, func(d history.Interval) bool {
 			return (d.Client == history.AllClients || d.Client == k.Client) && d.From <= k.To && d.To >= k.From
 		})
-		// If the history lists no disturbed intervals, every client counts as disturbed until
-		// HealAt.
+		// If Params.Disturbed is empty, the history does not say whom the faults hit. Every client then
+		// counts as disturbed until HealAt, when all faults have ended.
 		if disturbed || len(p.Disturbed) == 0 && k.From < p.HealAt {
 			late := *k
 			late.Revived = true
@@ -80,11 +80,12 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 // follows.
 //
 // A call in doubt settles when its client has run undisturbed for one TTL after the caller stopped
-// waiting. If Params.Disturbed is empty, the client counts as disturbed until its next grant or
-// until HealAt, whichever comes first. If the lock has no TTL, the call settles with the client's
-// next grant.
+// waiting. If Params.Disturbed is empty, the history does not say whom the faults hit. The client
+// then counts as disturbed until its next grant, or until all faults have ended (HealAt) if that is
+// earlier. If the lock has no TTL, the call settles with the client's next grant.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	// settled returns when a call in doubt settles whose caller stopped waiting at from.
+	// settled returns when a call in doubt settles. The argument from is when its caller stopped
+	// waiting.
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
@@ -125,9 +126,9 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 	return x.reconnectedAt(l, k.Client, k.From, x.End)
 }
 
-// reconnectedAt returns when a client is known to have reached the store again after from: the time
-// of its first grant of l whose acquire was sent at or after from. If there is no such grant before
-// limit, reconnectedAt returns the later of from and limit.
+// reconnectedAt returns when a client is known to have reached the store again. That is the time of
+// its first grant of l whose acquire was sent no earlier than the argument from. If no such grant
+// returned before limit, the result is max(from, limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -156,22 +157,23 @@ func (x *Index) confirmedAt(g *Grant) time.Duration {
 	return x.Events[max(g.Acquire.Ended, g.Renewal.Ended)].Time()
 }
 
-// mayEnd records that something other than its release may have ended g at or after from.
+// mayEnd records that something other than its release may have ended g, at the given time or
+// later.
 func (g *Grant) mayEnd(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
 	g.Expiry = min(g.Expiry, from)
 	g.MayEndEarly = true
 }
 
-// mayBeRetaken records that the client of g may have retaken the lease at or after from.
+// mayBeRetaken records that the client of g may have retaken the lease, at the given time or later.
 func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 	g.setDoubt(from, why)
 	g.Retaken = min(g.Retaken, from)
 }
 
-// setDoubt records why as the reason that g may have ended at from. It does nothing if g may have
-// expired, been retaken or been released by then anyway, because the new reason then excuses
-// nothing.
+// setDoubt sets g.Doubt, the reason that g may have ended at the given time. It does nothing if g
+// may have expired, been retaken or been released by then anyway, because the new reason then
+// excuses nothing.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
@@ -200,8 +202,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		// older has the earlier grants that may be the same lease as g, and whose release may still
-		// take effect after g or a later grant was requested.
+		// older has the earlier grants that may be the same lease as g. A grant is dropped from older
+		// once its release has settled before g and all later grants were requested.
 		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
@@ -232,8 +234,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// If the lease can have been retaken only after the last response about g, all those
-			// responses are about g itself, and the retake is just another way for g to end.
+			// g is not merged if the lease cannot have been retaken until after the last response about
+			// g. Every response then describes g itself, and the retake is just another way for g to end.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
 				g.Expiry = min(g.Expiry, g.Retaken)
@@ -249,7 +251,7 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 
 // limitKept lowers Kept and KeptMode to allow for the client's later grants, which may be the same
 // lease. The release of a later grant may free the lock, and a later shared acquire may turn the
-// lease into a shared lease. own has the grants of one client, as ordered by orderGrants.
+// lease into a shared lease. The slice own has the grants of one client, as ordered by orderGrants.
 func limitKept(own []*Grant) {
 	released := Never // the earliest release of g or of a later grant
 	shared := Never   // the earliest time at which a later shared grant was requested
@@ -263,8 +265,9 @@ func limitKept(own []*Grant) {
 	}
 }
 
-// orderGrants sorts the grants of one client into the order in which the store made them. They are
-// given in the order in which they returned, which can differ only where acquires overlapped.
+// orderGrants sorts the grants of one client into the order in which the store made them. The
+// caller passes the grants in the order in which they returned. The two orders can differ only
+// where acquires overlapped.
 //
 // For two overlapping acquires, the tokens decide if they are known and differ. Otherwise, if just
 // one of the grants was lost before it could expire, the other grant must have replaced it, so the
@@ -276,7 +279,8 @@ func orderGrants(own []*Grant, p *history.Promises) {
 	lostEarly := func(g *Grant) bool {
 		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
-	// precedes reports whether the store made a before b, although a returned later.
+	// precedes reports whether the store granted its first argument before its second, although the
+	// first returned later.
 	precedes := func(a, b *Grant) bool {
 		switch {
 		case a.Sent > b.Acquire.To:
@@ -300,10 +304,10 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor is given the grants of a client that follow some grant, as ordered by orderGrants. It
-// returns the grant that may have retaken the lease first, or nil if grants is empty. That is
-// grants[0], unless another grant was requested earlier and no token shows that it came after
-// grants[0].
+// successor returns the grant that may have been the first to retake some earlier lease. The
+// argument grants has the client's grants that follow that lease, as ordered by orderGrants. The
+// result is nil if grants is empty, and is normally grants[0]. It is another grant if that grant
+// was requested earlier, and no token shows that it came after grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
@@ -321,10 +325,10 @@ func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 	return first
 }
 
-// releasedBefore reports whether the release of older returned a definite result before g was
-// requested, so that the release cannot have ended g. If the two times are equal, the release
-// counts as earlier only if the same process invoked it first, because the calls of a process are
-// sequential.
+// releasedBefore reports whether the release of the older grant returned a definite result before g
+// was requested, so that the release cannot have ended g. If the two times are equal, the release
+// counts as earlier only if one process invoked first the release and then the acquire of g,
+// because the calls of a process are sequential.
 func (x *Index) releasedBefore(older, g *Grant) bool {
 	if !older.Release.Succeeded() && older.Release.Phase() != history.Fail {
 		return false
@@ -334,10 +338,11 @@ func (x *Index) releasedBefore(older, g *Grant) bool {
 }
 
 // applyOwnCalls records that other calls of the same client may have ended g early. It considers
-// the calls that may take effect between since and the last response about g. There are two kinds:
+// the calls that may take effect in the interval [since, last], where last is the time of the last
+// response about g. There are two kinds:
 //
-//   - The release of a grant in older may end g, because both grants may be one lease.
-//   - An acquire in unknown, whose outcome is in doubt, may retake the lease. The library may then
+//   - The release of one of the older grants may end g, because both grants may be one lease.
+//   - An acquire in doubt, from the list unknown, may retake the lease. The library may then
 //     release the lease in the background, to clean up after the failed acquire.
 func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
 	last := x.lastResponse(g)
@@ -378,9 +383,9 @@ func OrForever(d time.Duration) time.Duration {
 	return d
 }
 
-// addServerFaults records the start and the end of each fault that breaks the server's guarantees,
-// such as a lost write, as tampering with every lock. Like tampering, such a fault can change a
-// record without any call of a client.
+// addServerFaults handles the faults that break the server's guarantees, such as a lost write. It
+// records the start and the end of each such fault as tampering with every lock. Like tampering,
+// such a fault can change a record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
 		if e := &x.Events[i]; e.Op == history.OpFault && faultinfo.Impact(*e.Fault) == faulttable.BreaksContract {
@@ -418,7 +423,7 @@ func (l *Lock) InEpoch(g *Grant, epoch int) bool {
 // findDamage computes l.Damaged: for each tampering, the period in which the lock's record may
 // differ from what its clients wrote. The period covers the tampering and the successful acquires
 // that were in flight at that time. It ends with the first exclusive grant that was requested after
-// them, because that grant has written a fresh record.
+// those acquires had returned, because that grant has written a fresh record.
 func (x *Index) findDamage(l *Lock) {
 	if len(l.Tampered) == 0 {
 		return
@@ -467,9 +472,9 @@ func (x *Index) collectPauses(p *history.Params) {
 	x.TimerSlack = min(timerChain*p.Lateness, history.Forever)
 }
 
-// Deadline returns the time by which a client must have done something for which it is allowed the
-// duration d, starting at from. The timer slack is added to d. Time in which the client was paused
-// or the host stalled does not count, and so moves the deadline:
+// Deadline returns the end of a client's time limit. The limit has the length d, and the argument
+// from is its start. The timer slack is added to d. Time in which the client was paused or the host
+// stalled does not count, and so moves the deadline:
 //
 //	from
 //	  |-----d-----|                         the client runs throughout
@@ -478,8 +483,9 @@ func (x *Index) Deadline(client int, from, d time.Duration) time.Duration {
 	return AfterRunning(x.Pauses, client, from, min(d, history.Forever)+x.TimerSlack)
 }
 
-// AfterRunning returns the time at which a client has run for d since from, not counting the pauses
-// that apply to that client or to all clients. The pauses must be sorted by start, and may overlap.
+// AfterRunning returns the time at which a client has been running for the duration d. The argument
+// from is when the count starts. Pauses of that client, or of all clients, do not count. The pauses
+// must be sorted by start, and may overlap.
 func AfterRunning(pauses []history.Interval, client int, from, d time.Duration) time.Duration {
 	end := from + d
 	for _, f := range pauses {

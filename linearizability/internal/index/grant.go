@@ -28,8 +28,9 @@ type Grant struct {
 	Release *Call
 	// Renewal is the last renewal that succeeded.
 	Renewal *Call
-	// Refusal is the first failed renewal which proves that the store no longer had the lease. See
-	// builder.complete for the failures that prove nothing.
+	// Refusal is the first renewal whose failure proves that the store no longer had the lease. A
+	// failure proves nothing if the lease may have expired by the holder's clock, because the library
+	// may then refuse the renewal without asking the store.
 	Refusal *Call
 	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
 	// among them.
@@ -40,8 +41,8 @@ type Grant struct {
 	// Sent is the earliest time at which the acquire may have taken effect. It is the time of the
 	// invoke, unless the history records a later bound (see history.Event.NotBefore).
 	Sent time.Duration
-	// Extended is the earliest time from which the store may count the current lease. It equals
-	// Sent at first, and each successful renewal advances it to when that renewal was sent.
+	// Extended is the earliest time at which the store may have started or last extended the lease.
+	// It equals Sent at first, and each successful renewal advances it to when that renewal was sent.
 	Extended time.Duration
 	// Losses has the loss signals and failed renewals that came while the holder still relied on
 	// the lease: before any expiry, loss signal, release or crash.
@@ -72,50 +73,51 @@ type Ending struct {
 	// Crash is when the client crashed. A crash after the release or the loss signal does not
 	// count.
 	Crash time.Duration
-	// Closed is when the client was closed, if the lease had expired by then and its loss signal
-	// was still due. A closed client need not give that signal.
+	// Closed is when the client was closed. It is set only if the lease had expired by then, and the
+	// holder had not yet got the loss signal. A closed client need not give that signal.
 	Closed time.Duration
 }
 
 // Bounds say how early a grant may have ended in the store, possibly without its holder's
 // knowledge. They are not recorded, but derived from the whole history by Index.deriveExpiries.
 //
-// Several of them concern retakes. Unless a lock promises NoRetake, a client that acquires a lock
-// which it already holds may be given its own lease again. The two grants are then one lease in the
-// store, and releasing either grant may end both.
+// Several of the fields concern retakes. In a retake, a client acquires a lock that it already
+// holds, and is given its own lease again. That can happen unless the lock promises NoRetake. The
+// two grants are then one lease in the store, and releasing either grant may end both.
 type Bounds struct {
 	// Expiry is the earliest time at which the lease may have ended other than by its own release.
-	// Normally that is the shortest promised lease after Extended. Tampering, a retake or the
-	// release of another grant of the same lease can make it earlier.
+	// Normally it is Extended plus the promised ShortestLease. Tampering, a retake or the release of
+	// another grant of the same lease can make it earlier.
 	Expiry time.Duration
 	// Retaken is the earliest time at which the client may have retaken the lease, or Never.
 	Retaken time.Duration
-	// Kept is the earliest time at which the client may have stopped having the lock, through this
-	// grant or a retake of it. A retake may end the grant, but does not free the lock for others.
-	// Kept is 0 if the lock promises NoRetake.
+	// Kept is the time until which the client certainly had the lock, either through this grant or
+	// through a retake. Kept can be later than Expiry, because a retake may end the grant but does
+	// not free the lock for others. Kept is 0 if the lock promises NoRetake.
 	Kept time.Duration
-	// KeptMode is like Kept, but is no later than when the client may have retaken the lease in
-	// shared mode, which lets other readers in.
+	// KeptMode is the time until which the client certainly had the lock in the mode of this grant.
+	// It is earlier than Kept if the client may have retaken the lease in shared mode, which lets
+	// other readers in.
 	KeptMode time.Duration
 	// Tampered is the first time, at or after Extended, at which something other than a client
 	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
-	// Rank is Token if the token can be used to order the grant among the other grants, and
-	// otherwise 0. That requires the lock to promise tokens, and the grant to precede all
-	// tampering, because tampering may reset the tokens.
+	// Rank is Token if the token can be used to order the grant among the other grants, and otherwise
+	// 0. A token can be used if the lock promises tokens and the grant precedes all tampering,
+	// because tampering may reset the tokens.
 	Rank uint64
 
 	// Reacquired means that this grant may itself be a retake of a lease that the client already
 	// had.
 	Reacquired bool
-	// Merged means that the lease may have been retaken before the last response about this grant.
-	// That response may then describe the later grant.
+	// Merged means that the lease may have been retaken before the last response about this grant,
+	// such as the result of its release. That response may then describe the later grant.
 	Merged bool
 	// MayEndEarly means that tampering or another call of the same client may have ended the lease
-	// before its own release did.
+	// before the release of this grant did.
 	MayEndEarly bool
-	// Doubt is the reason why the grant may have ended before both its regular expiry and its
-	// release, or NotExempt if there is no such reason.
+	// Doubt is the reason why the grant may have ended early, that is, before it expired or was
+	// released. It is NotExempt if there is no such reason.
 	Doubt Exemption
 }
 
@@ -144,15 +146,15 @@ func (g *Grant) LastSuccess(op history.Op, by time.Duration) *Call {
 // A Hold is an interval in which a client certainly considered itself the holder of a lock. A grant
 // has several holds if its lease ended and became valid again.
 //
-// A replica (a client that is an unmodified program) records no grants. Package timeline gives it a
-// hold for each interval in which it works.
+// The history shows no grants for a replica. Package timeline gives a replica a hold for each
+// interval in which the replica works.
 type Hold struct {
 	// Span is half-open: the client no longer holds the lock at To. To is Never if the hold
 	// outlasted the history.
 	Span
-	// Acquire is the span of the acquire that gave the grant. For a replica, it is the time in
-	// which the replica must have got the lock: from its start, or its previous unit of work, until
-	// From.
+	// Acquire is the span of the acquire that gave the grant. For a replica, it is the interval in
+	// which the replica must have got the lock. That interval begins with the replica's start or its
+	// previous unit of work, and ends when the hold begins.
 	Acquire Span
 	Client  int
 	Lock    string

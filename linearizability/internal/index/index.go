@@ -8,9 +8,10 @@
 //
 // A call is "in doubt" if its outcome is unknown, for example because its reply was lost. A call in
 // doubt has "settled" once it is assumed to have no further effect (see
-// docs/reference/evidence.md). A "replica" is a client that is an unmodified program, of which only
-// the work and the requests are recorded. A lock is "tampered" with when something other than a
-// client changes its record in the store.
+// docs/reference/evidence.md). A lock is "tampered" with when something other than a client changes
+// its record in the store. A client is "disturbed" while it is paused, or while a fault may keep it
+// from the store. A client that is a replica of an application has no calls or grants, because the
+// history shows only its work and its requests.
 //
 // An event is referred to by its position in the history, and -1 means that there is no such event.
 // Times are true times: they count from the start of the run, and do not depend on any client's
@@ -67,10 +68,12 @@ type Lock struct {
 	Holds []*Hold
 	// Acquires has all acquires, whatever their result, in the order in which they were invoked.
 	Acquires []*Call
-	// Attempts has the calls that gave no grant, but may have changed the lock or say who held it.
-	// These are the acquires that failed or are in doubt, and the inspects that reported a holder.
-	// They are in the order in which they ended, followed by the calls that never ended, and then
-	// by the stand-ins for late requests (see Call.Revived).
+	// Attempts has the acquires that failed or are in doubt, and the inspects that reported a holder.
+	// (An inspect asks who holds a lock, without acquiring it.) These calls gave no grant, but they
+	// may have changed the lock, or their results may name its holder.
+	//
+	// The calls that ended come first, in the order in which they ended. Then come the calls that
+	// never ended, and last the stand-ins for late requests (see Call.Revived).
 	Attempts []*Call
 	// Tampered lists, in ascending order, the times at which something other than a client changed
 	// the lock's record. In a probe, a fault that breaks the server's guarantees counts as such a
@@ -90,8 +93,8 @@ func (x *Index) CrashAfter(at int) int {
 	return -1
 }
 
-// RestartedBetween reports whether a client crashed or was closed strictly between the events from
-// and to.
+// RestartedBetween reports whether a client crashed or was closed strictly between two events. The
+// arguments from and to are the positions of those events.
 func (x *Index) RestartedBetween(client, from, to int) bool {
 	between := func(at int) bool { return from < at && at < to }
 	return slices.ContainsFunc(x.crashes[client], between) || slices.ContainsFunc(x.closes[client], between)
@@ -109,8 +112,9 @@ func (x *Index) TimeOrEnd(event int) time.Duration {
 // the caller gave up, or when the recording ended, whichever came first.
 func (x *Index) WaitEnd(k *Call) time.Duration { return min(k.To, x.TimeOrEnd(k.GiveUpEvent)) }
 
-// WaitsBefore returns a time such that the acquire k was waiting at every earlier instant since its
-// invoke. It is like WaitEnd, but returns Never if k was still waiting when the recording ended.
+// WaitsBefore is like WaitEnd, but returns Never if the acquire k was still waiting when the
+// recording ended. So k was waiting at every instant between its invoke and the result, and even a
+// grant at the very end of the recording falls within the wait.
 func (x *Index) WaitsBefore(k *Call) time.Duration {
 	if k.GiveUpEvent < 0 {
 		return k.To
@@ -134,16 +138,16 @@ func (l *Lock) GrantsBefore(at time.Duration) int {
 	return sort.Search(len(l.Grants), func(i int) bool { return l.Grants[i].Acquire.To >= at })
 }
 
-// GrantsIn returns the bounds of l.Grants[lo:hi], the grants that returned strictly between from
-// and to.
+// GrantsIn returns the bounds of l.Grants[lo:hi], the grants that returned within the open interval
+// (from, to).
 func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 	lo = l.GrantsBefore(from + 1)
 	return lo, max(lo, l.GrantsBefore(to))
 }
 
-// WritersAfter returns a function that tells by when the holders of l at a given time have
-// certainly lost the lock. The function returns the earliest time at which an exclusive acquire
-// succeeded that was sent after the given time, or Never if no such acquire succeeded.
+// WritersAfter returns a function that takes a time t. The function considers the exclusive
+// acquires of l that were sent after t, and returns when the first of them succeeded, or Never if
+// none did. Whoever held l at t has certainly lost the lock by then.
 //
 // If unlimited is true, only acquires that wait without a time limit count. Such an acquire cannot
 // pass the queue of a fair lock, so its grant also shows that all earlier waiters are gone.

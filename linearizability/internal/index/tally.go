@@ -20,7 +20,8 @@ const (
 	ExemptUnknownOutcome
 	// ExemptMayHaveExpired means that the lease may have run out.
 	ExemptMayHaveExpired
-	// ExemptMayBeHeld means that another client may have had the lock, or a reservation of it.
+	// ExemptMayBeHeld means that another client may have had the lock, or that the lock may have been
+	// reserved for a waiter.
 	ExemptMayBeHeld
 	// ExemptTampered means that the lock's record was changed from outside, or that the server
 	// broke its guarantees.
@@ -32,8 +33,8 @@ const (
 	// ExemptNotMeasured means that the history lacks a measurement that the case needs, such as a
 	// token or a round trip.
 	ExemptNotMeasured
-	// ExemptCutShort means that the client crashed, released or closed, or that the run ended,
-	// before the deadline of the case.
+	// ExemptCutShort means that the case ended before its deadline: the client crashed, released the
+	// lock or was closed, or the run ended.
 	ExemptCutShort
 	numExemptions
 )
@@ -55,8 +56,8 @@ var exemptionNames = [numExemptions]string{
 // counts the cases that were checked.
 type Tally [numExemptions]int
 
-// Count records one case with the exemption why, and reports whether the case must be checked,
-// which is so if why is NotExempt.
+// Count adds one case with the given exemption. It reports whether the case must be checked, that
+// is, whether the exemption is NotExempt.
 func (t *Tally) Count(why Exemption) bool {
 	t[why]++
 	return why == NotExempt
