@@ -12,8 +12,8 @@ import (
 
 // Cite returns the positions, in ascending order, of the events that a person needs to see to
 // understand a symptom of a probe. A rule names only the events that it compared. Cite adds what
-// led to them: the story of each grant involved, the faults, and the calls on the lock that may
-// have interfered.
+// led to them: the main events of each grant involved (see lifeOf), the faults, and the calls on
+// the lock that may have interfered.
 func (t *Timeline) Cite(s verdict.Symptom) []int {
 	events := index.SortedUnique(slices.Clone(s.Events))
 	since := s.At // becomes the time of the earliest event that the rule named
@@ -38,10 +38,10 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 	return index.SortedUnique(events)
 }
 
-// lifeOf returns the events that tell the story of a grant up to the time until: the starts and
-// ends of its holds, and the invokes of the calls on it. There may be many renewals, so only the
-// last renewal and the last successful renewal are included. The result may contain -1, which
-// stands for no event. If the history has no grant with the given ID, the result names no event.
+// lifeOf returns the main events of a grant up to the given time: the starts and ends of its holds,
+// and the invokes of the calls on it. There may be many renewals, so only the last renewal and the
+// last successful renewal are included. The result may contain -1, which stands for no event. If
+// the history has no grant with the given ID, the result names no event.
 func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	g := cmp.Or(t.Index.ByGrant[grant], new(index.Grant))
 	for _, h := range g.Holds {
@@ -69,13 +69,13 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	return append(events, renewal, renewed)
 }
 
-// interference returns the events of the calls on a lock that may have caused a symptom at the time
-// until. It cites up to two things for each client:
+// interference returns the events of the calls on a lock that may have caused a symptom. The
+// argument until is the time of the symptom. The result has up to two things for each client:
 //
-//   - The client's last call that failed or was canceled, with the story of that call's grant,
-//     because such a call may have left something behind in the store.
-//   - The story of the last grant that the client released in [since, until], because a release may
-//     have ended the lease of another client.
+//   - The client's last call that failed or was canceled, with the main events of that call's grant
+//     (see lifeOf), because such a call may have left something behind in the store.
+//   - The main events of the last grant that the client released in [since, until], because a
+//     release may have ended the lease of another client.
 func (t *Timeline) interference(lock string, since, until time.Duration) (events []int) {
 	failed := map[int]bool{}   // the clients whose last failed call has been found
 	released := map[int]bool{} // the clients whose last release has been found

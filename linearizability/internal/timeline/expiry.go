@@ -1,8 +1,8 @@
 package timeline
 
 // This file decides when the lease behind a hold may have ended without a bug in the lock, and what
-// shows that the lease has ended. The rules use these times as excuses. docs/reference/checker.md
-// defines the terms "unavoidable expiry" and "server fault".
+// shows that the lease has ended. The rules use these times as excuses. There are two kinds of
+// excuse: see UnavoidableExpiry and ServerFault.
 
 import (
 	"slices"
@@ -15,9 +15,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// LeaseKind returns the kind of lease that the lock is held to. It is the declared kind, with one
-// exception: a lease that is declared fixed, but that the library was measured to renew, counts as
-// renewed. A measurement can thus make the check stricter, but never more lenient.
+// LeaseKind returns the kind of lease against which the lock is checked. That is the declared kind,
+// with one exception. If the lease is declared fixed, but the profile shows that the library renews
+// it, the lease counts as renewed. A measurement can thus make the check stricter, but never more
+// lenient.
 func (p *Pass) LeaseKind() history.LeaseKind {
 	if p.Contract.Lease == history.Fixed && p.Profile.Renewed {
 		return history.Renewed
@@ -26,8 +27,8 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 }
 
 // UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
-// did everything right. It returns Never if nothing excuses an expiry, which is always so outside
-// of probes, and for a lease that is permanent or of an undeclared kind.
+// did everything right. It returns Never if nothing excuses an expiry. That is always so outside of
+// probes, and also if the lease is permanent or its kind is not declared.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
 		return index.Never
@@ -45,29 +46,29 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	return index.Never
 }
 
-// LeaseStart returns the earliest time from which the server may count the lease of h. If the
-// holder renewed the lease manually, that is when it invoked the last renewal that succeeded.
+// LeaseStart returns the earliest time at which the lease of h may have started on the server. If
+// the holder renewed the lease manually, that is when it invoked the last renewal that succeeded.
 //
 // Otherwise the time must be estimated, because a blocking acquire may wait long before the server
 // grants the lease. The estimate is shortly before the last request of the acquire, or earlier if a
-// fault held the acquire up. It is never before the invoke of the acquire.
+// fault delayed the acquire. It is never before the invoke of the acquire.
 func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	if k := h.Grant.LastSuccess(history.OpExtend, index.Never); k != nil {
 		return k.From
 	}
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
-	// If the requests were recorded, the lease starts with the last request before the grant. But a
-	// very old request, such as a watch that waited for a release, does not date the lease, so
-	// there is a limit on how far the start moves back.
+	// If the requests were recorded, the lease starts with the last request before the grant. But
+	// that request may be a watch, which was sent long before and then waited for a release. So the
+	// start moves back by at most OldestGrantRequest.
 	if len(t.requests) > 0 {
 		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		// A fault that hit the client during the acquire may have delayed the reply, so the lease
-		// may be as old as the fault. A fault that delays a single request of an earlier call does
-		// not hit this acquire. Like a fault of another client, it counts only if it blocked the
-		// acquire in the server.
+		// A fault that hit the client during the acquire may have delayed the reply, so the lease may
+		// be as old as the fault. Any other fault counts only if it blocked the acquire in the server.
+		// That applies to a fault of another client, and to a fault that delays a single request of an
+		// earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
 			start = min(start, f.From)
@@ -90,8 +91,9 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		reach := i.Span // the interruption affects a hold that overlaps this span
 		expiry := i.tooLong
 		if p.Profile.Session {
-			// The lease belongs to a session that is older than the hold, so even an interruption
-			// that ended shortly before the acquire may let the lease expire.
+			// The lease ends with the client's session on the server, and the session is older than the
+			// hold. So even an interruption that ended shortly before the acquire may let the lease
+			// expire.
 			reach.To += p.Expiry
 		} else {
 			// A new lease lasts for its full length even if it is never renewed.
@@ -143,10 +145,11 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede is given a hold h and a later hold. It reports whether the later hold may really have
-// had the lock first, and only received its grant late. For that, the later hold's acquire must
-// have been under way when h began, and its lease must have had an excuse to end by then. A lock
-// that promises FencedOnly needs no excuse, because its holders may learn of a loss late.
+// MayPrecede is given a hold h and a hold that began later. It reports whether the later hold may
+// really have had the lock first, and only received its grant late. For that, the later hold's
+// acquire must have been under way when h began, and its lease must have had an excuse to end by
+// then. A lock that promises FencedOnly needs no excuse, because that promise allows a client to go
+// on holding a lease that has ended.
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 	return stale && later.Acquire.From <= h.From
@@ -160,8 +163,9 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		// next must have followed h in the store too. A greater token proves that. So does its
-		// later start, unless its grant may have arrived late.
+		// The hold next proves nothing unless the store granted it after h. A greater token shows that
+		// order. So does the later start of next, unless the grant of next may have been delayed on its
+		// way to the client.
 		byToken := next.Token > h.Token && h.Token != 0
 		byTime := !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
 		isLater := byToken || byTime
@@ -173,8 +177,9 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 }
 
 // LostAt returns when the holder of h learned that it had lost the lock: from a loss signal, from
-// the expiry of its lease, or from a release that failed. lost is false if none of these ended h.
-// The expiry of a fixed lease does not count as a loss, because such a lease is meant to expire.
+// the expiry of its lease, or from a release that failed. The result lost is false if h ended in
+// none of these ways. The expiry of a fixed lease does not count as a loss, because such a lease is
+// meant to expire.
 func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
 	g := h.Grant
 	switch {

@@ -19,12 +19,13 @@ type Fault struct {
 	// has started. To is Never if the fault outlasted the history.
 	index.Span
 	fault.Fault
-	// Began and Ended are the positions of the events at From and To. Ended is -1 if the fault
-	// outlasted the history.
+	// Began and Ended are the positions of the events at which the fault began and ended. Ended is -1
+	// if the fault outlasted the history.
 	Began, Ended int
 }
 
-// Impact returns what the fault means for the promises of a lock.
+// Impact returns the kind of harm that the fault does, such as delaying messages or pausing a
+// client.
 func (f Fault) Impact() faulttable.Impact { return faultinfo.Impact(f.Fault) }
 
 // OfServer reports whether f is a fault of the server, which hits every client.
@@ -58,7 +59,7 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
-		return // the injection of a crash is ignored, because the case above records the crash
+		return // only an OpCrash begins a crash, not the event that injects it
 	}
 	switch {
 	case injected == nil:
@@ -74,10 +75,10 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	}
 }
 
-// FaultScope summarizes, for one client, the faults that began up to the time at. e says whether
-// there were faults, and whether any of them hit this client or the server. healed is the time from
-// which none of those faults can have kept the client from making progress. It is 0 if there was no
-// fault, and later than at if a fault is still active.
+// FaultScope summarizes, for one client, the faults that had begun by the given time. The result e
+// says whether there were faults, and whether any of them hit this client or the server. The result
+// healed is the time from which none of those faults can have kept the client from making progress.
+// It is 0 if there was no fault, and is later than the given time if a fault is still active.
 func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
@@ -98,9 +99,10 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope
 	return e, healed
 }
 
-// TimesToCheck returns the times at which to check whether a wait that lasted for s had exceeded
-// its time limit: just before each fault that began during s, and at the end of s. Checking only at
-// the end would let a fault excuse a limit that had been missed before the fault began.
+// TimesToCheck returns the times at which to compare a wait with its time limit, given the span s
+// of the wait. They are the instant before each fault that began during s, and the end of s.
+// Checking only at the end would let a fault excuse a limit that had been missed before the fault
+// began.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	for _, f := range t.Faults {
 		if s.From < f.From && f.From <= s.To {
@@ -111,8 +113,9 @@ func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 }
 
 // Overdue checks whether a client that waited during s had to wait for too long. The wait counts
-// only from when the faults so far had healed, and limit returns how long it may last after those
-// faults. Overdue returns the first part of s that exceeded the limit. ok is false if no part did.
+// only from when the faults so far had healed. The function limit returns how long the wait may
+// last, which depends on whom those faults hit. Overdue returns the first part of s that exceeded
+// the limit. ok is false if no part did.
 func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) time.Duration) (late index.Span, ok bool) {
 	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
@@ -124,16 +127,16 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) t
 	return index.Span{}, false
 }
 
-// WithRecovery returns the span of f, extended by the time in which the aftereffects of f can still
-// end a new lease of a client that f hit.
+// WithRecovery returns the span of f, extended by the time that a client may need to recover from
+// f. During that time, the aftereffects of f can end even a lease that was granted after f.
 func (t *Timeline) WithRecovery(f Fault) index.Span {
 	switch {
 	case f.OfServer():
 		// A client's connection pool may still have connections that the fault has broken.
 		f.To += limits.StartupTime
 	case t.Profile.Session && (f.OfNetwork() || f.Impact() == faulttable.Pauses):
-		// The lease belongs to a session, which may still expire because it missed heartbeats
-		// during the fault.
+		// The lease ends with the client's session on the server. The session may expire even after the
+		// fault, because it missed heartbeats during the fault.
 		f.To += t.Expiry
 	}
 	return f.Span
@@ -169,9 +172,9 @@ type interruption struct {
 }
 
 // interruptionsOf returns the interruptions of a client. There are two kinds. The client's own
-// pauses and network faults count only if they add up to p.Brief within one ttl, because shorter
-// faults leave time to renew. An outage or a stall of the server, and a long stall of the host,
-// count from their start.
+// pauses and network faults count only if they add up to at least p.Brief within one ttl, because
+// less than that leaves time to renew. An outage or a stall of the server, and a long stall of the
+// host, count from their start.
 func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
@@ -190,10 +193,11 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	return all
 }
 
-// addingUp returns an interruption for each run of consecutive gaps whose durations add up to
-// length, at most window after the start of the run's first gap. The interruption lasts from the
-// start of the first gap to the end of the last, and its tooLong is the time at which the sum
-// reaches length.
+// addingUp finds each series of consecutive gaps whose durations add up to the given length. The
+// sum must be reached within the given window, which opens with the first gap of the series.
+//
+// It returns an interruption for each series. The interruption lasts from the start of the first
+// gap to the end of the last gap. Its field tooLong is the time at which the sum is reached.
 //
 // The gaps must be disjoint and in order, unless length is 0. In that case every gap is an
 // interruption by itself.
@@ -201,7 +205,7 @@ func addingUp(gaps []index.Span, length, window time.Duration) (all []interrupti
 	for i, first := range gaps {
 		left := length // how much is still missing from the sum
 		for _, g := range gaps[i:] {
-			// Give up on this run if the sum can no longer be reached within the window.
+			// Give up on this series if the sum can no longer be reached within the window.
 			if g.From+left > first.From+window {
 				break
 			}

@@ -1,6 +1,6 @@
 package timeline
 
-// This file connects the holds of a timeline to package model, which asks porcupine whether they
+// This file connects the holds of a timeline to package model, which asks Porcupine whether they
 // overlap. It also describes an overlap, and counts how often a lock had the chance to allow one.
 
 import (
@@ -20,8 +20,9 @@ import (
 // position in holds. The function end returns the earliest time at which a hold may have ended,
 // which lets the caller apply excuses.
 //
-// A shorter hold can only conflict with fewer holds, so each hold is given its latest start and its
-// earliest end, both as instants.
+// Package model accepts an interval of possible times for the start of a hold, and another for its
+// end. ForModel normally reduces them to the latest start and the earliest end. That loses no legal
+// order, because shortening a hold can only remove conflicts.
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
@@ -30,13 +31,13 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 			Client:     h.Client,
 			Shared:     h.Mode == history.Shared,
 			Token:      h.Token,
-			Reacquired: true, // always let a client keep its own token
+			Reacquired: true, // a client may repeat the token of its previous hold
 		}
 		m.Acquire = model.At(h.From)
 		m.End = model.At(end(h))
 		if m.End.To < h.From {
-			// The lease may have ended before the grant arrived. The client still had the lock at
-			// some instant of its acquire, and porcupine must find that instant.
+			// The lease may have ended before the grant arrived. The client still had the lock at some
+			// instant of its acquire, and Porcupine must find that instant.
 			m.Acquire.From = min(h.Acquire.From, h.From)
 			m.End.To = h.From
 		}
@@ -48,9 +49,9 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 // OwnEnd returns the recorded end of h. Pass it to ForModel to check holds without any excuse.
 func OwnEnd(h *index.Hold) time.Duration { return h.To }
 
-// Conflict returns a minimal subset of the holds that is not linearizable for m, in the order of
-// holds, or nil if the holds are linearizable. The function end is as for ForModel, and the errors
-// are those of model.Conflict.
+// Conflict returns nil if the holds are linearizable for the model m. Otherwise it returns a
+// minimal subset of the holds that is not linearizable, in their original order. The function end
+// is as for ForModel, and the errors are those of model.Conflict.
 func (p *Pass) Conflict(
 	m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration,
 ) (conflict []*index.Hold, err error) {
@@ -62,9 +63,9 @@ func (p *Pass) Conflict(
 	return conflict, err
 }
 
-// Overlap returns the symptom for holds that together need more permits than the lock has. conflict
-// must be in the order in which the holds began. The symptom is attributed to the last hold,
-// because its grant exceeded the limit.
+// Overlap returns the symptom for holds that together need more permits than the lock has. The
+// holds in conflict must be in the order in which the holds began. The symptom is attributed to the
+// last hold, because its grant exceeded the limit.
 func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 	first, last := conflict[0], conflict[len(conflict)-1]
 	s := verdict.Symptom{
@@ -107,8 +108,8 @@ func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 func (t *Timeline) howBegan(h *index.Hold) string {
 	e := &t.Index.Events[h.Began]
 	if e.Time() != h.From {
-		// The hold does not begin with an event of its own. A rule has derived it from an earlier
-		// hold, as for a downgrade.
+		// The hold does not begin with an event of its own. A rule has derived it from an earlier hold,
+		// for example to cover the time in which a write lock is downgraded to a read lock.
 		return "still held it"
 	}
 	phrases := map[history.Op]string{
@@ -119,11 +120,13 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 }
 
 // Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
-// that lock. cases is the number of acquires that were in progress while the holds left them no
-// permit under the model m. excess is the number of acquires that were granted at such a time.
+// that lock. The result cases is the number of acquires that were in progress while no permit was
+// free for them under the model m. The result excess is the number of acquires that were granted at
+// such a time.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
-	// Both arrays are indexed by history.Mode. all has the holds of all clients, and own has the
-	// same holds by client. The sets take closed intervals, so each hold ends at To-1.
+	// Both arrays are indexed by history.Mode. The array all has the holds of all clients together,
+	// and the array own has the same holds by client. A hold does not include its end, but the
+	// intervals of a set do, so each hold is added as ending at To-1.
 	all := [2]index.IntervalSet{}
 	own := [2]index.ClientIntervals{{}, {}}
 	for _, h := range holds {
@@ -133,8 +136,8 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		}
 	}
 	// full reports whether the holds that overlap [from, to) leave no permit for an acquire of the
-	// client in the given mode. If from equals to, it considers the holds that began before that
-	// instant and still last.
+	// client in the given mode. If from == to, it considers the holds that began before that instant
+	// and still last.
 	full := func(client int, mode history.Mode, from, to time.Duration) bool {
 		count := func(of history.Mode) int {
 			if m.ThreadsShare {
@@ -148,7 +151,7 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		// All shared holds together take one permit.
 		return count(history.Exclusive)+min(1, count(history.Shared)) >= m.Permits
 	}
-	// count adds a case if an acquire that lasted from from until to found no permit.
+	// count adds a case if an acquire that lasted for [from, to) found no permit.
 	count := func(client int, mode history.Mode, from, to time.Duration) {
 		// With one permit, any hold during the call is enough. In a semaphore, holds that follow
 		// each other would add up as if they were concurrent, so only the first and the last

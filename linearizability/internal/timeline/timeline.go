@@ -6,13 +6,18 @@
 // A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
 // applied to those facts, and collects the symptoms that the rule reports. Begin with these three
 // types. Then fault.go describes the faults, expiry.go derives when they may have ended a lease,
-// overlap.go connects the holds to porcupine, and cite.go selects the events that a report shows.
+// overlap.go passes the holds to the linearizability checker Porcupine, and cite.go selects the
+// events that a report shows.
 //
 // A probe is a short script of calls with up to two faults, and a random run is a long run with
 // random calls and faults. The subject of a probe may be an application: an unmodified program,
 // whose running copies are called replicas. A replica counts as holding the lock while it works. A
 // pause is a fault that stops one client, whereas a stall is an unplanned time in which the host or
 // the server did not run.
+//
+// An excuse is a time from which even a correct lock may have lost a lease, for example because the
+// holder was paused for long. A fault has healed when it has ended. Limits such as Brief and Expiry
+// are fields of [limits.Timing].
 package timeline
 
 import (
@@ -29,8 +34,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Timeline is a valid history with its parameters and time limits. All its lists are ordered by
-// the start of their elements.
+// A Timeline is a valid history with its parameters and time limits. Its lists of holds, calls and
+// faults are ordered by start time.
 type Timeline struct {
 	history.Params
 	// Timing has the time limits that follow from the ttl and from the measurements of the lock.
@@ -42,7 +47,8 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that the script of a probe made. It is empty for other histories.
 	Calls []*index.Call
-	// Faults has the faults of a probe, including crashes. It is empty for other histories.
+	// Faults has the faults of a probe. It includes the crashes of a library's clients, but not those
+	// of replicas, for which the history has no OpCrash. It is empty for other histories.
 	Faults []Fault
 
 	// requests has, for each client, the events that record its requests to the server. It is nil
@@ -78,7 +84,7 @@ func (t *Timeline) readProbe() {
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
-		// A replica releases the lock by writing a record without a lease, which counts as a
+		// A replica releases the lock by writing a record without a lease. That write counts as a
 		// request.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
@@ -107,9 +113,9 @@ func (t *Timeline) readWork() {
 	}
 }
 
-// WithStalls returns a timeline of the same history whose index counts the recorded stalls of the
-// host as pauses of all clients, so that they extend every deadline. The checker builds the first
-// index of a history without the stalls.
+// WithStalls returns a copy of t with a new index, in which the recorded stalls of the host extend
+// every deadline. That is needed because package linearizability leaves the stalls out of the first
+// index that it builds for a history.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
@@ -125,8 +131,8 @@ func (t *Timeline) HoldsOf(lock string) []*index.Hold {
 // AllHolds returns the holds of all locks.
 func (t *Timeline) AllHolds() []*index.Hold { return slices.Concat(t.Holds...) }
 
-// LastEvent returns the position in the history of the client's last event, up to and including the
-// time at, that has one of the given operations. It returns -1 if there is no such event.
+// LastEvent returns the position of the client's last event that has one of the given operations,
+// and is no later than the given time. It returns -1 if there is no such event.
 func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) int {
 	h := t.Index.Events
 	for i := sort.Search(len(h), func(i int) bool { return h[i].Time() > at }) - 1; i >= 0; i-- {
@@ -143,9 +149,9 @@ func (t *Timeline) IsProbe() bool { return t.Kind.IsProbe() }
 // Permits returns how many exclusive holders a lock may have at once: 1, or more for a semaphore.
 func (t *Timeline) Permits() int { return max(1, t.Promises.Holders) }
 
-// LastRequest returns the client's last request up to and including the time at, or an empty event
-// if there is no such request. The event is an OpRequest, or an OpClaim if a replica released the
-// lock with that request.
+// LastRequest returns the client's last request up to and including the given time, or an empty
+// event if there is no such request. The event is an OpRequest, or an OpClaim if a replica released
+// the lock with that request.
 func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	if i := t.requestsUntil(client, at); i > 0 {
 		return t.requests[client][i-1]
@@ -153,7 +159,7 @@ func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	return new(history.Event)
 }
 
-// NextRequest returns the time of the client's first request after the time at, or Never.
+// NextRequest returns the time of the client's first request after the given time, or Never.
 func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	if i := t.requestsUntil(client, at); i < len(t.requests[client]) {
 		return t.requests[client][i].Time()
@@ -161,7 +167,7 @@ func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	return index.Never
 }
 
-// requestsUntil returns how many requests the client had sent up to and including the time at.
+// requestsUntil returns how many requests the client had sent up to and including the given time.
 func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
@@ -179,15 +185,16 @@ type Rule struct {
 }
 
 // A Pass is one application of a rule to a timeline, with its assumptions and its results. The
-// checker may apply a rule to the same history several times: first strictly, then with the stalls,
-// to see whether they explain a symptom, and then with other contracts, to see whether a missing
-// declaration explains it.
+// checker may apply a rule to the same history several times. The first pass is strict. If it finds
+// a symptom, another pass assumes the recorded stalls, to see whether they explain the symptom.
+// Further passes assume other contracts, to see whether the subject has only failed to declare what
+// kind of lock it is.
 type Pass struct {
 	*Timeline
-	// Context stops porcupine's searches when it is done.
+	// Context can cancel Porcupine's search for a legal order of the holds.
 	Context context.Context
-	// Contract is the contract that this pass assumes. It hides Timeline.Contract, the declared
-	// one.
+	// Contract is the contract that this pass assumes. The field hides Timeline.Contract, the
+	// contract that the subject has declared.
 	Contract history.Contract
 	// Stalls are the times in which this pass assumes that no client ran. They are disjoint and in
 	// order. The field hides Timeline.Stalls, the recorded stalls.
@@ -211,7 +218,7 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 }
 
 // Tolerantly is like Strictly, but the pass assumes the recorded stalls of the host and the server.
-// It also assumes that the host stalled during the further spans.
+// It also assumes that the host stalled during each span in the argument further.
 func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
 	p := t.Strictly(ctx)
 	for _, s := range t.Stalls {
@@ -234,9 +241,9 @@ func Union(spans []index.Span) (union []index.Span) {
 	return union
 }
 
-// Running returns for how long a client could run between from and to: the length of that interval
-// without the stalls of the host, and without the given gaps, such as the client's pauses. The
-// result is negative if to is before from.
+// Running returns for how long a client could run during [from, to]. That is the length of the
+// interval, minus the stalls of the host and the given gaps, such as the client's pauses. The
+// result is negative if to < from.
 func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration {
 	left := to - from
 	all := p.Stalls
@@ -249,22 +256,22 @@ func (p *Pass) Running(from, to time.Duration, gaps ...index.Span) time.Duration
 	return left
 }
 
-// Stalled reports whether, between from and to, the host stalled for longer than limit in total, or
-// the server stalled at all.
+// Stalled reports whether stalls may have affected the interval [from, to]. That is so if the
+// host's stalls in the interval add up to more than limit, or if the server stalled in it at all.
 func (p *Pass) Stalled(from, to, limit time.Duration) bool {
 	atServer := slices.ContainsFunc(p.ServerStalls, func(s index.Span) bool { return s.Overlaps(from, to) })
 	return atServer || to-from-p.Running(from, to) > limit
 }
 
-// Exceeds reports whether the running time between from and to (see Running) is longer than bound.
-// It also counts the comparison as one checked case in p.Tally.
+// Exceeds reports whether the running time in [from, to] (see Running) is longer than bound. It
+// also counts the comparison as one checked case in p.Tally.
 func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...index.Span) bool {
 	p.Tally.Count(index.NotExempt)
 	return p.Running(from, to, gaps...) > bound
 }
 
-// Exempts returns exempt. If exempt is true, it also counts one case in p.Tally as exempt for the
-// reason why. A rule can thus test for an exemption and count it in one condition.
+// Exempts returns its first argument. If that is true, Exempts also counts one case with the given
+// exemption in p.Tally. A rule can thus test for an exemption and count it in one condition.
 func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	if exempt {
 		p.Tally.Count(why)
