@@ -31,16 +31,16 @@ var exclusionRules = []timeline.Rule{
 }
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
-// linearizability checker, porcupine, about the holds as they were recorded. If they overlap, it
-// asks again, and lets each hold end at its excuse. An overlap that remains is a violation, and an
+// linearizability checker Porcupine about the holds as they were recorded. If the holds overlap, it
+// ends each hold at its excuse, and asks again. An overlap that remains is a violation, and an
 // overlap that disappears is a limitation.
 func MutualExclusion(p *timeline.Pass) {
-	count := 0 // the grants that were made while the lock was full, in all locks with a violation
+	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
 	for lock := range p.Holds {
 		holds := Holds(p, lock)
 
-		// Count how often the lock was put to the test. For a library, a case is an acquire that
-		// found the lock full. The acquires of a replica are not visible, so each hold is a case.
+		// Count how often the lock was put to the test. For a library, a case is an acquire that found
+		// no permit free. The acquires of a replica are not visible, so each hold is a case.
 		cases := len(holds)
 		excess := 0
 		if !p.HasReplicas() {
@@ -79,9 +79,10 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 	return found
 }
 
-// Holds returns the holds that must exclude each other, in the order of their start. lock is an
-// index into p.Holds. A lease that had already ended when it was granted is left out, because its
-// client never relied on it. Holds are added for what a downgrade or a reentry implies.
+// Holds returns the holds that must exclude each other, in the order of their start. The argument
+// lock is an index into p.Holds. A lease that had already ended when it was granted is left out,
+// because its client never relied on it. The result also has extra holds, for the times in which a
+// downgrade or a reentry implies that the client had the lock.
 func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
 		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
@@ -91,14 +92,16 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 		implied.Token = 0
 		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
 			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but
-			// no writer may get in between. A shared hold fills the gap, unless the lease may expire.
+			// no writer may get in between. So a shared hold fills the gap. It ends early if the lease
+			// may expire during the gap.
 			implied.Mode = history.Shared
 			implied.From = h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
-			// A reentry that succeeds after the lease has ended claims to have the lock at some instant
-			// of the call. A hold that ends before it starts says just that; see timeline.ForModel.
+			// The lease had ended, but the reentry succeeded. So the lock claims that the client was the
+			// holder at some instant of the call. That is expressed by a hold that ends before it starts:
+			// timeline.ForModel lets Porcupine choose any instant of such a hold's acquire.
 			implied.Acquire = k.Span
 			implied.From, implied.To = k.To, k.From
 			implied.Began = k.Ended
@@ -117,10 +120,10 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 // splitAtReentry splits h wherever a reentry may have taken a new lease after the old lease had
 // expired, and returns the parts in order.
 //
-// A hold has no excuse until the last time that the lock told its holder that the lease is valid.
-// But if the lease expires, another client takes and releases the lock, and the holder then
-// reenters, a later answer "valid" is true of the new lease. That answer must not count as a claim
-// that the lock was held all along.
+// When the lock tells a holder that its lease is valid, the hold has no excuse for the time before
+// that answer. But suppose that the lease expires, another client takes and releases the lock, and
+// the first holder then reenters. A later answer "valid" is then true of the new lease only. The
+// split keeps that answer from counting as a claim that the lock was held all along.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
@@ -141,9 +144,10 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	return append(splitAtReentry(p, &before), &after)
 }
 
-// lastRetake returns the last reentry of h that had succeeded by the time by, and may have taken a
-// new lease from the server. It returns nil if there is none. A reentry cannot have replaced the
-// lease if it sent no request, or if it asked only for a read lock inside a write lock.
+// lastRetake returns the last reentry of h that may have taken a new lease from the server, or nil
+// if there is none. It considers only the reentries that had succeeded by the given time. A reentry
+// cannot have replaced the lease if it sent no request, or if it asked only for a read lock inside
+// a write lock.
 func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
 	for _, k := range slices.Backward(h.Grant.CallsOf(history.OpReenter)) {
 		if !k.Succeeded() || k.To > by {
@@ -167,8 +171,8 @@ func endedBefore(h *index.Hold, k *index.Call) bool {
 
 // RecordedEnd returns a function that gives the earliest time at which a hold may have ended,
 // without any excuse. For a library, that is the recorded end. The last unit of a replica's work is
-// recorded late, so its hold may have ended earlier by [limits.WorkSlack], plus any time in which
-// the host stalled meanwhile.
+// recorded late, so the replica's hold may have ended earlier. The difference is at most
+// [limits.WorkSlack], plus any time in which the host stalled meanwhile.
 func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	if !p.HasReplicas() {
 		return timeline.OwnEnd
@@ -206,13 +210,13 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
 	}
-	// Without a deadline, the holder cannot know of an expiry. But the expiry is no excuse for the
-	// time until the lock last told the holder that its lease was valid.
+	// Without a deadline, the holder cannot know of an expiry. But if the lock told the holder that
+	// its lease was still valid, the excuse begins only with the last such answer.
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
-// lacksCancellation is the Symptom.Lacks of an application whose work came late because a fault
-// held the work up. It names what the application would need to avoid the limitation.
+// lacksCancellation is a value of Symptom.Lacks, which names what a subject would need to avoid a
+// limitation. It is used when a fault delayed work that a replica had already begun.
 const lacksCancellation = "a way to cancel work that has already begun"
 
 // workUnderWay returns the excuse of a replica's hold h, or Never. A replica checks its lease and
@@ -221,8 +225,9 @@ const lacksCancellation = "a way to cancel work that has already begun"
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
-	// A pause is an excuse only if the replica stops once it could know of its loss: soon after its
-	// next request, and within a ttl of the end of the pause even if it sends no request.
+	// A pause is an excuse only if the replica stops working once it could know of its loss. It must
+	// stop soon after its first request that follows the pause. In any case it must stop within one
+	// ttl of the end of the pause.
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
 		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
@@ -295,8 +300,9 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		return s
 	}
 
-	// The replica that began to work first is usually the stale holder. But if a fault held up the
-	// other replica just before its work, that replica has come back during its successor's work.
+	// The replica that began to work first is usually the stale holder. But if a fault hit the second
+	// replica just before its work, the roles are reversed. The second replica then had the lock
+	// first, was delayed, and worked only after its successor had begun.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
@@ -327,7 +333,8 @@ func tokensRise(p *timeline.Pass) {
 		before := len(p.Symptoms)
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
 		for i, h := range holds {
-			// Keep only the first part, because a reentry that takes a new lease reports no token.
+			// If a reentry may have taken a new lease, keep only the part of the hold before that
+			// reentry, because a reentry that takes a new lease reports no token.
 			holds[i] = splitAtReentry(p, h)[0]
 		}
 
@@ -338,7 +345,8 @@ func tokensRise(p *timeline.Pass) {
 			checkTokens(p, inEpoch, "")
 		}
 
-		// If every epoch is in order, a probe also reports a reset between epochs, as a limitation.
+		// If the tokens rise within every epoch, a probe also compares them across epochs. Tokens that
+		// were reset between two epochs are only a limitation.
 		resets := len(l.Tampered) > 0 && p.IsProbe()
 		if resets && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
@@ -346,8 +354,9 @@ func tokensRise(p *timeline.Pass) {
 	}
 }
 
-// checkTokens reports a symptom if the tokens of the holds do not rise. If lacks is empty, the
-// symptom is a violation. Otherwise it is a limitation, and lacks names what would prevent it.
+// checkTokens reports a symptom if the tokens of the holds do not rise. If the argument lacks is
+// empty, the symptom is a violation. Otherwise the symptom is a limitation, and the argument names
+// what the lock would need to avoid it.
 func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 	m := ExcusingModel(p)
 	m.Tokens = true
@@ -403,8 +412,9 @@ func noStaleRenewal(p *timeline.Pass) {
 }
 
 // mayHaveRegained reports whether the server may name the client of h as the holder again by the
-// given time. That is so if the client has acquired or reentered the lock since. In a random run,
-// it is also so if the record was changed from outside, which may have restored an older record.
+// given time. That is so if the client has acquired or reentered the lock again in the meantime. In
+// a random run, it is also so if the record was changed from outside, which may have restored an
+// older record.
 func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
@@ -420,7 +430,7 @@ func workArrivesInOrder(p *timeline.Pass) {
 	events := p.Index.Events
 	for i := range events {
 		e := &events[i]
-		if e.Delay <= limits.WorkSlack { // e is no unit of work, or was applied promptly
+		if e.Delay <= limits.WorkSlack { // e is not a unit of work, or was applied promptly
 			continue
 		}
 		// Look for a later unit of another replica that overtook e. If there is none, j is i-1.
@@ -469,8 +479,9 @@ func noOverwrite(p *timeline.Pass) {
 	}
 }
 
-// hasDeadline reports whether the leases of the client with the given index are known to have a
-// deadline. The clients with an odd index may run another subject, which has none.
+// hasDeadline reports whether the leases of a client are known to have a deadline. A probe may mix
+// two subjects, of which the clients with an odd index use the second. m.OtherLacksDeadline says
+// that the second subject has no deadline.
 func hasDeadline(m *history.Profile, client int) bool {
 	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
 }

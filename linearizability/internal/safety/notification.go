@@ -41,9 +41,10 @@ func lossSignaled(p *timeline.Pass) {
 	}
 }
 
-// silentUntil returns the time until which the holder of h went without a loss signal that it
-// needed: until the signal came, the holder released the lock or crashed, or the history ended.
-// Reaching the deadline does not end that time, because a program may listen only to the signal.
+// silentUntil returns the time until which the holder of h still depended on a loss signal. That is
+// when the signal came, the holder released the lock or crashed, or the history ended. A holder
+// depends on the signal even after the deadline of its lease, because the calling code may watch
+// only the signal.
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
 	if h != g.LastHold() { // the lease became valid again, so g.Lost belongs to a later hold
@@ -52,7 +53,7 @@ func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	return min(max(h.To, min(g.Lost, g.GivenUp())), p.End)
 }
 
-// replaces reports whether the later hold rival has taken the place of h.
+// replaces reports whether rival, a hold that began after h, has taken the place of h.
 func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if rival.ExpiredWhenGranted() || !rival.Excludes(h) {
 		return false
@@ -60,8 +61,9 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if p.Permits() == 1 {
 		return true
 	}
-	// In a semaphore, rival has replaced somebody only if all permits were taken when it began. The
-	// replaced hold is taken to be h if a fault has hit its client and may have stopped its renewals.
+	// In a semaphore, rival has replaced another hold only if all permits were taken when rival
+	// began. The history does not say which hold was replaced. It is assumed to be h if the lock
+	// renews its leases, and a fault has hit the client of h and so may have stopped the renewals.
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
@@ -69,8 +71,8 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
-// showsLossUntil returns the time until which rival proves that the holder of h does not have the
-// lock, or Never if the proof has no end.
+// showsLossUntil returns for how long the hold rival is evidence that the holder of h does not have
+// the lock. The result is the time at which that evidence ends, or Never.
 func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 	// The rival may have had the lock before h, and have learned of its grant late. The two holds
 	// then contradict each other only while both last.
@@ -86,15 +88,16 @@ func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 	return index.Never
 }
 
-// checkSilence checks the time from the grant to rival until the time to. During that time, the
-// holder of h had lost the lock and had got no loss signal. Two limits apply.
+// checkSilence checks an interval in which the holder of h had lost the lock, but had got no loss
+// signal. The interval begins with the hold rival, and the argument to is its end. Two limits
+// apply: one to the end of the hold, and one to the signal.
 func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
 	from := rival.From
 
-	// The hold must end within one Period, even during a network fault, because a client needs only
-	// its own clock to see that its lease has run out. Time does not count while the client is
-	// paused, or while it waits for a reentry that began before the loss.
+	// The hold must end within p.Period, which is about one ttl, even during a network fault, because
+	// a client needs only its own clock to see that its lease has run out. Time does not count while
+	// the client is paused, or while it waits for a reentry that began before the loss.
 	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
@@ -108,8 +111,8 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 			"had no loss signal %s after another client was granted the lock", index.Text(end-from))
 	}
 
-	// Even if a deadline has ended the hold, the signal itself must come within the liveness
-	// timeout, which counts from when the faults have healed.
+	// Even if a deadline has ended the hold, the signal itself must come within p.LivenessTimeout,
+	// which counts from when the faults have healed.
 	if late, ok := p.Overdue(h.Client, index.Span{From: from, To: to}, p.LivenessTimeout); ok {
 		s.Kind = verdict.NeverTold
 		s.At = late.To
@@ -122,7 +125,7 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 // even if no other replica happens to work at the same time.
 func workEndsWithLease(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		// Find the first end of a lease that the replica worked past.
+		// Find the earliest time at which a lease ended while the replica went on working.
 		ended := index.Never
 		last := time.Duration(0) // the last unit of work that was done after that end
 		reason := ""
@@ -155,9 +158,9 @@ func workEndsWithLease(p *timeline.Pass) {
 	}
 }
 
-// leaseEnd returns the latest end of any lease that a replica can have had at the given time, or
-// Never if that end is unknown. reason describes the end for a message. The result follows from
-// the replica's last request, because no later renewal can have reached the server.
+// leaseEnd returns by when a replica's lease must end, judging from its last request up to the
+// given time. Only that request matters, because the lease cannot have been renewed since. leaseEnd
+// returns Never if the end is unknown. The result reason describes the end for a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastRequest(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
@@ -167,8 +170,9 @@ func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration
 	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
-		// The request may have been a renewal for the declared ttl. This case needs renewals that show
-		// up as requests, because otherwise the lease may have been renewed unseen.
+		// The request may have been a renewal for the declared ttl. This case applies only if the
+		// profile shows the renewals as requests, because otherwise the lease may have been renewed
+		// unseen.
 		return q.Time() + p.TTL, "its lease had ended"
 	}
 	return index.Never, ""

@@ -40,11 +40,12 @@ func leaseRetained(p *timeline.Pass) {
 }
 
 // checkExpiredGrant reports that the lease of h had expired when it was granted, unless a fault or
-// a stall held the acquire up. The typical bug is a lock that counts its lease from the start of a
+// a stall delayed the acquire. The typical bug is a lock that counts its lease from the start of a
 // long wait, and not from the attempt that succeeded.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	// A stall matters only during the attempt that succeeded. An attempt may take several requests,
-	// so it is taken to begin with the first request within one lease before the last request.
+	// A stall matters only during the attempt that succeeded. An attempt may take several requests.
+	// So it is assumed to consist of the last request, and of all requests that came less than
+	// p.Lease earlier.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.
@@ -54,19 +55,20 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	// The symptom must recur before it counts, because an unrecorded stall may have held the client
-	// up between reading its clock and sending its request.
+	// Timing means that the symptom counts only if it recurs in another run. An unrecorded stall may
+	// have delayed the client between reading its clock and sending its request.
 	s.Timing = true
 	p.Report(s, []int{h.Began, h.Ended},
 		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }
 
-// checkLoss looks for a reason why the lease of h was lost. at is when the holder learned of the
-// loss. A loss without any fault is a violation. A loss after faults that a good lock would have
-// survived is a warning.
+// checkLoss looks for a reason why the lease of h was lost. The argument at is when the holder
+// learned of the loss. A loss without any fault is a violation. A loss after faults that a good
+// lock would have survived is a warning.
 func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
-	// Include faults up to one request timeout later. If a query of the lease revealed the loss, at
-	// is the start of that query, and a fault may have hit the query while it ran.
+	// Include faults up to one request timeout later. The holder may have learned of the loss by
+	// asking whether its lease is valid. The recorded time is then the start of that query, and a
+	// fault may have hit the query while it ran.
 	faults := faultsOf(p, h, at+p.RequestTimeout)
 	// A lock should survive a brief network fault, which leaves time to renew, and a wrong clock.
 	// But any fault that begins during the release explains a release that reports a loss: the first
@@ -94,7 +96,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 }
 
 // faultsOf returns the faults that affected the holder of h between the start of its acquire and
-// the time until. A fault counts as lasting until the client can have recovered from it.
+// the given time. A fault counts as lasting until the client can have recovered from it.
 func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.Fault {
 	return slices.DeleteFunc(slices.Clone(p.Faults), func(f timeline.Fault) bool {
 		return !f.Hits(h.Client) || !p.WithRecovery(f).Overlaps(h.Acquire.From, until)
@@ -105,7 +107,8 @@ func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.F
 // at holders that crashed, because they neither renew nor release, so the next grant shows when
 // their lease ended.
 func leaseAsDeclared(p *timeline.Pass) {
-	// least is how long the lease must last. It is 0 for the kinds of lease that have no length.
+	// The variable least is how long the lease must last. It is 0 for the kinds of lease that have no
+	// length.
 	least := map[history.LeaseKind]time.Duration{
 		history.Fixed:   limits.ShortestFixedLease(p.TTL),
 		history.Renewed: limits.ShortestRenewedLease(p.TTL),
@@ -121,7 +124,7 @@ func leaseAsDeclared(p *timeline.Pass) {
 			continue
 		}
 		// Another client got the lock early. That proves nothing about the length of the lease if a
-		// fault other than a crash, or a stall, may have cut the lease short.
+		// stall, or a fault other than a crash, may have cut the lease short.
 		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 			return f.Effect != fault.Crash && f.From <= next.From
 		})

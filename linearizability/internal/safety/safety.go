@@ -5,10 +5,10 @@
 //   - notification.go: a holder that has lost the lock learns of the loss in time.
 //   - retention.go: a holder does not lose the lock without a reason.
 //
-// Begin with [MutualExclusion]. Each check is a function that reads the history from a
-// [timeline.Pass], and reports what it finds to that pass. The checks also count their cases, with
-// Pass.Exceeds, Pass.Exempts and Pass.Tally, so that a verdict can say how much was tested. Time
-// limits such as p.Period are those of [limits.Timing].
+// Begin with [MutualExclusion]. Each check is a function that takes a [timeline.Pass], called p in
+// these comments. The check reads the history from p, and reports what it finds to p. A case is one
+// chance for a check to fail. Pass.Exceeds, Pass.Exempts and Pass.Tally count the cases, so that a
+// verdict can say how much was tested. Time limits such as p.Period are those of [limits.Timing].
 //
 // The comments use these terms:
 //
@@ -19,6 +19,7 @@
 //   - A lock has a deadline if it tells the holder when its lease ends, and a loss signal if it
 //     notifies the holder that the lease has been lost.
 //   - A reentry is an acquire by a caller that already holds the lock.
+//   - An excuse is the time from which a hold may overlap other holds without a bug in the lock.
 //   - A server fault is one in which the server breaks its own guarantees: it loses a write, its
 //     clock jumps, or the lock's record is changed from outside.
 //   - A replica is one instance of an unmodified application. Its calls of the lock are not visible,
