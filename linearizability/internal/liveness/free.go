@@ -1,8 +1,8 @@
 package liveness
 
-// This file works out since when a lock has been free, so that the checks can time a wait for it.
-// There are two degrees. freeSince asks whether any client still considers itself the holder.
-// releasedSince also asks whether a lease may have been left behind in the store.
+// This file works out since when a lock has been free, so that the checks can time a wait for it. A
+// lock can be free in two senses. freeSince asks whether any client still considers itself the
+// holder. releasedSince also asks whether a lease may have been left behind in the store.
 
 import (
 	"slices"
@@ -14,8 +14,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// freeSince reports whether a lock has room for another holder at the time at. If so, since is the
-// end of the last hold that was over by then, or 0 if there was none.
+// freeSince reports whether a lock has room for another holder at the given time. If so, the result
+// since is the end of the last hold that was over by then, or 0 if there was none.
 func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Duration, ok bool) {
 	holders := 0
 	for _, h := range p.HoldsOf(lock) {
@@ -32,11 +32,13 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 }
 
 // mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally
-// that is when the holder knew that h had ended. Reentries after the time at are ignored.
+// that is when the holder knew that h had ended. Reentries that returned after the given time are
+// ignored.
 func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
-	// Many libraries reenter by acquiring, so a reentry may take a lock that was lost and is free
-	// again. The new lease lasts until the holder gives it up, or until it expires unrenewed.
+	// Many libraries reenter by acquiring, so a reentry may take a new lease if the holder has lost
+	// the lock and nobody else has it. The new lease lasts until the holder gives it up, or until it
+	// expires unrenewed.
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
@@ -59,18 +61,21 @@ const (
 	// despiteBriefFaults means that brief faults may have left a lease in the store. They have healed,
 	// so a good lock would have found out what became of its requests, and have removed that lease.
 	despiteBriefFaults
-	// cleanly means that the lock must be free in the store, because no request failed or timed out.
+	// cleanly means that the lock must be free in the store, because no recent request failed or
+	// timed out.
 	cleanly
 )
 
-// releasedSince returns how certain it is that a lock is free in the store at the time at. Unless
-// how is notAtAll, since is when the last hold, release or fault that could keep it taken ended.
+// releasedSince returns how certain it is that a lock is free in the store at the given time. The
+// result since is the end of the last hold, release or fault that could have kept the lock taken.
+// It has no meaning if the first result is notAtAll.
 func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how releaseQuality, since time.Duration) {
 	since, isFree := freeSince(p, lock, at)
 	if !isFree {
 		return notAtAll, 0
 	}
-	// Anything that ended before this time can be ignored, because a lease that it left has expired.
+	// A hold, call or fault is recent if it ended after the time expired. Older ones are ignored,
+	// because any lease that they left behind has expired.
 	expired := since - p.Expiry
 	// repeatedAt has, for each client that repeated a canceled release, the time of the repetition.
 	// The repetition cleans up after the earlier calls and faults of that client.
@@ -102,7 +107,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		how = notAtAll
 	}
 
-	// A recent fault may also have left a lease behind.
+	// A recent fault may have left a lease behind even if no call failed.
 	for _, f := range p.Faults {
 		switch {
 		case f.From > at || p.WithRecovery(f).To <= max(expired, repeatedAt[max(0, f.Target)]):
@@ -110,7 +115,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
 		case inDoubt || f.Impact() != faulttable.Delays || f.To-f.From >= p.RequestTimeout:
-			// f was brief, but may have made a request fail. A delay below the timeout does not.
+			// f was brief, but may have made a request fail. The only exception is a delay that is
+			// shorter than the request timeout.
 			how = despiteBriefFaults
 		}
 		since = max(since, f.To)
@@ -119,8 +125,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 }
 
 // releaseCalls returns the first call that tried to release h, and the last call that had
-// definitely freed the lock by the time by. The two differ if a script repeated a failed release.
-// Either is nil if there is no such call.
+// definitely freed the lock by the given time. The two differ if a script repeated a failed
+// release. Either is nil if there is no such call.
 func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {

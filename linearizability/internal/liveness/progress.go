@@ -24,12 +24,14 @@ var progressRules = []timeline.Rule{
 }
 
 // A demand is a time in which one client keeps asking for one lock. It consists of a single
-// blocking acquire, or of a series of acquires, each of which begins soon after the previous failed.
+// blocking acquire, or of a series of acquires, each of which begins soon after the previous
+// acquire has failed.
 type demand struct {
 	index.Span
 	// first and last are the first and the last acquire of the demand. They may be the same call.
 	first, last *index.Call
-	// lastError is the text of the last error that an acquire returned without being canceled, or "".
+	// lastError is the text of the last error of these acquires, or "". The errors of canceled
+	// acquires are ignored.
 	lastError string
 }
 
@@ -40,7 +42,8 @@ func demands(p *timeline.Pass) (all []*demand) {
 		lock   string
 	}
 	latest := map[key]*demand{}
-	// soon is the longest gap between two acquires of one demand. Stalls of the host do not count.
+	// The variable soon is the limit on the gap between two acquires of one demand. Stalls of the
+	// host do not count.
 	soon := p.PollEvery + p.Release
 	for _, k := range p.Calls {
 		if k.Op != history.OpAcquire {
@@ -70,7 +73,7 @@ func demands(p *timeline.Pass) (all []*demand) {
 			d.lastError = k.Result.Detail
 		}
 	}
-	// A single try is no demand, because the client did not keep asking.
+	// A single try is not a demand, because the client did not keep asking.
 	return slices.DeleteFunc(all, func(d *demand) bool { return d.last.Try && d.From == d.last.From })
 }
 
@@ -81,8 +84,8 @@ func mayRetry(k *index.Call) bool {
 }
 
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
-// the faults have healed. A wait beyond the liveness timeout is a violation. A much shorter wait is
-// a warning if the faults were only brief.
+// the faults have healed. A wait beyond the liveness timeout (p.LivenessTimeout) is a violation. If
+// the faults were only brief, a wait beyond the much shorter limit p.Unblock is a warning.
 func waiterGranted(p *timeline.Pass) {
 	for _, d := range demands(p) {
 		if !checkStuck(p, d) {
@@ -95,7 +98,8 @@ func waiterGranted(p *timeline.Pass) {
 // than the liveness timeout.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
-	// Measure the wait at its end, and also before each fault or grant that would restart the count.
+	// Measure the wait at its end, and also before each fault or grant, because the waiting time
+	// counts from zero again after those.
 	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
@@ -118,7 +122,8 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 
 // passedAt returns the start of each successful acquire that began while the demand d had already
 // lasted for longer than the liveness timeout. The wait must be measured at those times, because
-// the hold that follows would hide for how long the lock had been free until then.
+// freeSince looks back only as far as the last hold. A later measurement would miss the time in
+// which the lock was free before that hold.
 func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	for _, h := range p.HoldsOf(d.last.Lock) {
 		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
@@ -128,8 +133,9 @@ func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	return times
 }
 
-// checkBlocked reports a warning if the demand d waited for long after brief faults, although nobody
-// held the lock. The lock has then probably left a lease to expire that it could have removed.
+// checkBlocked reports a warning if the demand d waited for longer than p.Unblock after brief
+// faults, although nobody held the lock. A lease has then probably stayed in the store until it
+// expired, although the lock could have removed it.
 func checkBlocked(p *timeline.Pass, d *demand) {
 	released, since := releasedSince(p, d.last.Lock, d.To)
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.Unblock) {
@@ -143,9 +149,9 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 	}
 }
 
-// leftBehind reports whether a fault that began by the time at may have left a lease of the lock in
-// the store. A fault can do so in two ways: it hits a holder that then does not release the lock,
-// or it hits an acquire, whose caller may never learn that the lock was granted.
+// leftBehind reports whether a fault that began by the given time may have left a lease of the lock
+// in the store. That can happen in two ways. The fault may hit a holder, which then does not
+// release the lock. Or it may hit an acquire, whose caller never learns that the lock was granted.
 func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		unreleased := func(h *index.Hold) bool {
@@ -161,23 +167,24 @@ func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
 }
 
 // workResumes checks that an application is never idle for longer than [limits.WorkLimit] while no
-// fault is active. The crash of a replica does not count as an active fault, because another
-// replica should take over.
+// fault is active. The application is idle when none of its replicas works. The crash of a replica
+// does not count as an active fault, because another replica should take over.
 func workResumes(p *timeline.Pass) {
 	if !p.HasReplicas() {
 		return
 	}
-	// last is the start of the current idle time. The first idle time starts with the first event,
-	// because no replica runs during the set-up before it.
+	// The variable last is the start of the current idle time. The first idle time starts with the
+	// first event, because no replica runs during the set-up before it.
 	last := time.Duration(0)
 	if len(p.Index.Events) > 0 {
 		last = p.Index.Events[0].Time()
 	}
-	// lastWork is the event that showed the latest progress. Until there is any, it is the first
-	// event, or -1 in an empty history.
+	// lastWork is the last event that showed progress, such as a unit of work. Before the first such
+	// event, it is the first event, or -1 in an empty history.
 	lastWork := min(0, len(p.Index.Events)-1)
 
-	// check checks the idle time that ends at next. The count starts again at the end of each fault.
+	// check checks the idle time that ends at the given time. The idle time counts from zero again at
+	// the end of each fault.
 	check := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
@@ -210,8 +217,9 @@ func workResumes(p *timeline.Pass) {
 }
 
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
-// clean release must not be refused. A refusal is allowed if another client has asked for the lock
-// in the meantime, because that client may have the lock, or be ahead in the queue of a fair lock.
+// release must not be refused, provided that no request failed or timed out around that release. A
+// refusal is allowed if another client has asked for the lock in the meantime, because that client
+// may have the lock, or be ahead in the queue of a fair lock.
 func releaseFrees(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {
@@ -232,8 +240,9 @@ func releaseFrees(p *timeline.Pass) {
 	}
 }
 
-// contested reports whether another client was asking for the lock at some time between from and
-// the end of try. Another client's try does not count if it had been refused before try began.
+// contested reports whether the given try had a competitor: another client that was asking for the
+// lock at some time in [from, try.To]. A competing try does not count if it had been refused before
+// the given try began.
 func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && k.Client != try.Client

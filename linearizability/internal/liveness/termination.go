@@ -69,10 +69,10 @@ func callSucceeds(p *timeline.Pass) {
 	}
 }
 
-// disturbed reports whether a fault may explain an error of the call k. In general any earlier fault
-// may, because it is unknown how long a client needs to reconnect. But a grant proves that the
-// client has reconnected. So for a call on a grant, such as a release, a fault counts only if it
-// was not yet over when the acquire of that grant began.
+// disturbed reports whether a fault may explain an error of the call k. In general, any fault that
+// began before k ended may do so, because it is unknown how long a client needs to reconnect. But a
+// grant proves that the client has reconnected. So for a call on a grant, such as a release, a
+// fault counts only if it was not yet over when the acquire of that grant began.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
@@ -81,14 +81,15 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
 }
 
-// afterLongStall reports whether a long stall of the host began by the time at. Such a stall can
+// afterLongStall reports whether a long stall of the host began by the given time. Such a stall can
 // end a client's session with the server, and any later call of that client may then fail.
 func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.From <= at })
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
-// out. Only the last Period of a long call counts, because an earlier request did not end the call.
+// out. Only the last part of a long call counts, of the length p.Period. If a request had timed out
+// before that and caused the error, the call would have returned earlier.
 func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
 }
@@ -100,7 +101,8 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 		if h.Grant.ID != k.Grant {
 			return false
 		}
-		// The lease has certainly ended if it was lost, was over before k, or was taken over before k.
+		// The lease has certainly ended if it was reported lost, or if the hold ended or another client
+		// took the lock over before k began.
 		_, lost := p.LostAt(h)
 		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
 		// It may also have expired unnoticed, or have been released by a thread that shares it.
@@ -108,9 +110,9 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	})
 }
 
-// ReplicaSucceeds checks that no replica exits with an error before the first fault. Some programs
-// report a held lock by exiting with an error. Such an exit is allowed if the process has not
-// worked, because a process that has worked did get the lock.
+// ReplicaSucceeds checks that no replica exits with an error before the first fault. Some
+// applications report a held lock by exiting with an error. Such an exit is allowed if the process
+// has not worked, because a process that has worked did get the lock.
 func ReplicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // by client: whether its current process has worked
 	for i, e := range p.Index.Events {
@@ -135,7 +137,7 @@ func ReplicaSucceeds(p *timeline.Pass) {
 }
 
 // requestsEnd checks that a client stops sending requests for a lock within p.Silence after it has
-// given the lock up and the faults have healed. The typical bug is a renewal loop that never stops.
+// given up the lock and the faults have healed. The typical bug is a renewal loop that never stops.
 func requestsEnd(p *timeline.Pass) {
 	for i, q := range p.Index.Events {
 		if q.Op != history.OpRequest || q.Lock == "" {
@@ -154,9 +156,9 @@ func requestsEnd(p *timeline.Pass) {
 	}
 }
 
-// idleSince reports whether a client is done with a lock at the time at: it has made calls on the
-// lock, all of them have returned, and it has given up every grant. If so, since is when the last
-// of those calls returned.
+// idleSince reports whether a client is done with a lock at the given time: it has made calls on
+// the lock, all of them have returned, and it has given up every grant. If so, the result since is
+// when the last of those calls returned.
 func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (since time.Duration, ok bool) {
 	for _, k := range p.Calls {
 		if k.Client == client && k.Lock == lock && k.From <= at {
