@@ -16,9 +16,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// held returns the longest time for which the process of the run r can have owned the task t, from
-// its claim to its acknowledgment. The history shows neither of those, so the run is extended by a
-// margin at both ends, within the life of the process.
+// held returns the longest span in which the process that made the attempt r can have owned the
+// task t. A process owns a task from its claim until its acknowledgment, but the history shows
+// neither of those. So the span is the attempt plus a margin at both ends, limited to the life of
+// the process.
 func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	margin := limits.TaskMargin(&p.Params)
 	claimed := r.From - margin
@@ -28,9 +29,10 @@ func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+margin, r.Process.To)}
 }
 
-// interrupted reports whether the process of the run r may have been kept from renewing its claim
-// on the task t, or from acknowledging t. A failure of the process, a long stall or a fault can do
-// that, if it happens while the process owns the task, and begins by the time before.
+// interrupted reports whether something interrupted r, an attempt at the task t. That means that
+// the process may have been kept from renewing its claim on t, or from acknowledging t. The cause
+// may be a failure of the process, a long stall or a fault. It counts only if it happens while the
+// process owns the task, and begins no later than the argument before.
 func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before time.Duration) bool {
 	has := held(p, t, r)
 	has.To = min(has.To, before)
@@ -45,8 +47,9 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
 			return has.Overlaps(f.From, f.From)
 		case isolates(f) && f.From < has.From && r.From < f.To:
-			// The process was cut off for the whole time in which it could have claimed the task. It
-			// ran the task without a claim, and the fault is no excuse for that.
+			// The process was cut off for the whole time in which it could have claimed the task. Since
+			// it began the task nevertheless, it ran the task without a claim. The fault is no excuse for
+			// that.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
@@ -59,8 +62,8 @@ func harmless(p *timeline.Pass, f timeline.Fault) bool {
 	return f.Impact() == faulttable.Skews || f.Impact() == faulttable.Delays && p.IsBrief(f)
 }
 
-// stalled reports whether a long stall of the host overlaps the time between from and to. A long
-// stall acts like a pause of every replica; see [limits.LongStall].
+// stalled reports whether a long stall of the host overlaps the interval [from, to]. A long stall
+// acts like a pause of every replica; see [limits.LongStall].
 func stalled(p *timeline.Pass, from, to time.Duration) bool {
 	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.Overlaps(from, to) })
 }
@@ -70,14 +73,15 @@ func isolates(f timeline.Fault) bool {
 	return slices.Contains([]fault.Effect{fault.Partition, fault.Disconnect, fault.StoreDown, fault.StoreRestart}, f.Effect)
 }
 
-// mayBeDropped reports whether a fault or a stall can explain why a queue with at-most-once delivery
-// has not finished the task t by the time before.
+// mayBeDropped reports whether a fault or a stall can explain why a queue with at-most-once
+// delivery has not finished the task t by the given time.
 func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool {
 	if len(t.Runs) > 0 {
 		return interrupted(p, t, t.Runs[0], before)
 	}
-	// A task that never began may have been on its way to any replica. So the start or the end of any
-	// harmful fault explains its loss, from shortly before the submission on.
+	// A task that never began may have been on its way to any replica. So a fault of any replica
+	// explains its loss, unless the fault is harmless. The fault must have begun or ended after the
+	// submission, or shortly before it.
 	margin := limits.TaskMargin(&p.Params)
 	for i, e := range p.Index.Events {
 		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
@@ -90,7 +94,7 @@ func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool 
 	return stalled(p, t.Known, t.Known+margin)
 }
 
-// serverFailed reports whether the server broke its own guarantees between from and to, for example
+// serverFailed reports whether the server broke its own guarantees during [from, to], for example
 // by losing a write.
 func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
@@ -98,9 +102,9 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 	})
 }
 
-// serverWasDown reports whether a restart or a failover had stopped the server at the time at, or
-// just before. Only then can a submission fail, because the load does not go through the proxy that
-// injects the other faults.
+// serverWasDown reports whether the server was restarting, or was being replaced by its backup, at
+// the given time or just before. Only then can a submission fail, because the load does not go
+// through the proxy that injects the other faults.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.OfServer() && faultinfo.Span(f.Fault) == faulttable.Recovering && f.Overlaps(at-limits.WorkSlack, at)

@@ -1,18 +1,19 @@
 // Package tasks checks the history of a task queue: each task runs once, no task is lost, and every
-// worker goes on taking tasks. These are the rules of docs/reference/tasks.md. For such a history,
+// replica goes on taking tasks. These are the rules of docs/reference/tasks.md. For such a history,
 // they take the place of the rules for a lock.
 //
-// Begin with [Rules]. Each check is a function that reads the history from a [timeline.Pass], and
-// reports what it finds to that pass. interruption.go decides which faults excuse a failure.
+// Begin with [Rules]. Each check is a function that takes a [timeline.Pass], called p in these
+// comments. The check reads the history from p, and reports what it finds to p. interruption.go
+// decides which faults excuse a failure.
 //
 // The comments use these terms:
 //
-//   - A replica is one instance of the program that takes the tasks. It is a client in the history,
-//     and gets a new process whenever it is restarted.
-//   - The load is a separate program that submits the tasks. It is optional, because replicas may
+//   - A replica is one instance of the application that takes the tasks. It is a client in the
+//     history, and gets a new process whenever it is restarted.
+//   - The load is a separate command that submits the tasks. It is optional, because replicas may
 //     also schedule tasks by themselves.
-//   - A run is one attempt of a process at a task. The process claims the task from the server
-//     before the run, and acknowledges it afterwards.
+//   - An attempt ([worklog.TaskRun]) is the time in which one process runs a task. The process
+//     claims the task from the server before the attempt, and acknowledges the task afterwards.
 //   - The drain is a time after the fault in which the load is paused, so that all tasks can finish.
 //   - A queue declares its delivery. With at-least-once delivery it may repeat a task that a fault
 //     interrupts, and with at-most-once delivery it may drop that task.
@@ -33,8 +34,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Properties returns the properties that make up the verdict on a history of tasks. Each is
-// NotApplicable until the caller has applied the Rules.
+// Properties returns the properties that make up the verdict on a history of tasks. The verdict of
+// each property is NotApplicable until the caller has applied the [Rules].
 func Properties() []verdict.Property {
 	return []verdict.Property{
 		{Name: verdict.RunsOnce, Class: verdict.Safety, Verdict: verdict.NotApplicable},
@@ -58,14 +59,16 @@ const (
 	reliableServer = "a server that keeps its guarantees"
 )
 
-// excuse grades s as a limitation. lacks names what the queue would need to avoid it.
+// excuse grades s as a limitation. The argument lacks names what the queue would need to avoid the
+// limitation.
 func excuse(s *verdict.Symptom, lacks string) {
 	s.Grade = verdict.GradeLimitation
 	s.Lacks = lacks
 }
 
-// runsOnce checks that no task begins more often than it was submitted. With at-least-once delivery,
-// each run that was interrupted excuses one further run, which is then only a limitation.
+// runsOnce checks that no task begins more often than it was submitted. With at-least-once
+// delivery, each attempt that was interrupted excuses one further attempt, which is then only a
+// limitation.
 func runsOnce(p *timeline.Pass) {
 	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -76,7 +79,8 @@ func runsOnce(p *timeline.Pass) {
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// whole has the runs up to this one that nothing had interrupted when this one began.
+			// Take the attempts up to and including t.Runs[n], and leave out those that had been
+			// interrupted by the time that t.Runs[n] began.
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
@@ -105,8 +109,9 @@ func noneIsLost(p *timeline.Pass) {
 	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
-	// The timeout counts from when the replicas had worked off the load's backlog, because until then
-	// a task may just have been waiting for its turn.
+	// The timeout counts from when the replicas had begun the last of the load's tasks, or from the
+	// start of the drain if that is later. Until then, a task may just have been waiting for its
+	// turn.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
 	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
 	atMostOnce := p.Contract.Delivery == history.AtMostOnce
@@ -118,13 +123,14 @@ func noneIsLost(p *timeline.Pass) {
 			s.Client = t.Runs[len(t.Runs)-1].Process.Client
 			format = "began task %s, but no replica finished it in %s"
 		}
-		// With at-most-once delivery, a task whose process has exited must not begin again. Its loss is
-		// final, and there is no need to wait for the timeout.
+		// With at-most-once delivery, a task must not begin again if the process that was running it
+		// has exited. Its loss is final, and there is no need to wait for the timeout.
 		switch final := atMostOnce && t.Abandoned(); {
 		case !overdue && !final:
 			continue
 		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome):
-			// The task may never have been queued, because a load may print a task's ID despite an error.
+			// The task may never have been queued, because the server was down when the load submitted
+			// it. A load may print a task's ID even if the submission has failed.
 			continue
 		case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), end):
 			excuse(&s, reliableServer)
@@ -151,13 +157,15 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// The replicas may rightly be idle if the load reports its submissions, and has made no new one.
+	// The replicas may rightly be idle if no task has been submitted since the idle time began. That
+	// is known only if the load prints the IDs of the tasks that it submits.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
 	}
 
-	// Report each replica that was not killed, and cite the kills of the others.
+	// Report each replica that was not killed, and cite the events at which the other replicas were
+	// killed.
 	idle := index.Text(p.End - since)
 	var survivors []int // clients
 	var kills []int     // indexes of events
@@ -189,9 +197,9 @@ func victim(h history.Events) int {
 	return 0
 }
 
-// cite returns the indexes of the events that a report about the task t should show, up to the time
-// until. They are the task's own events, and the last exit of each replica that has exited since
-// the task became known.
+// cite returns the indexes of the events that a report about the task t should show, up to the
+// given time. They are the task's own events, and the last exit of each replica that has exited
+// since the task became known.
 func cite(p *timeline.Pass, t *worklog.Task, until time.Duration) []int {
 	events := slices.DeleteFunc(slices.Clone(t.Events), func(i int) bool { return p.Index.Events[i].Time() > until })
 	for client := range p.Clients {
