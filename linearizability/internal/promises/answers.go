@@ -27,7 +27,7 @@ import (
 // that a valid lease reports is checked too.
 func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	asked := 0
-	// renewed has, for each grant ID, the latest invoke or result of a renewal so far.
+	// The map renewed has, for each grant ID, the latest invoke or result of a renewal so far.
 	renewed := map[int64]*history.Event{}
 	for i := range x.Events {
 		switch e := &x.Events[i]; {
@@ -53,8 +53,8 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	return x.result(first, "%s about the validity of a lease, none wrong", humanize.Counted(asked, "answer"))
 }
 
-// wrongAnswer records a violation for event i, a query of a lease's validity that was answered
-// wrongly. cause is the event that contradicts the answer, or -1. size is by how much time the
+// wrongAnswer records a violation for event i, which is a wrong answer to a query of a lease's
+// validity. cause is the event that contradicts the answer, or -1. size is by how much time the
 // answer is off, and format and args complete the sentence "the lease said that it is ...".
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
@@ -78,7 +78,7 @@ func (x *checker) checkValid(i int, holds []*index.Hold) (wrong bool) {
 	end := h.Known        // when the holder certainly knew that the hold had ended
 	since := e.Earliest() // the earliest time to which the answer can refer
 	if h.EndOp == history.OpRelease {
-		// A lease may still call itself valid while its release is in progress.
+		// A lease may still answer "valid" while its release is in progress.
 		end = h.Grant.Release.ReturnedAt()
 	}
 	if end < since {
@@ -121,9 +121,10 @@ func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) 
 // remaining time than the lease can have. renewal is the latest invoke or result of a renewal
 // before the query, or nil if there is none.
 //
-// The limit is one ttl from when the last renewal or the acquire returned, plus margins for clock
-// drift and NoticeSlack. While a renewal is in flight, the limit is a whole ttl plus the margins,
-// because the renewal may have extended the lease just now.
+// The lease can last for at most one ttl after the last renewal returned, or after the acquire
+// returned if there was no renewal. Margins for clock drift and NoticeSlack are added. While a
+// renewal is in flight, the lease may report a whole ttl plus the margins, because the renewal may
+// have extended the lease just now.
 func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Params) {
 	e := &x.Events[i]
 	last := cmp.Or(renewal, x.ByGrant[e.Grant].Acquire.Result)
@@ -163,8 +164,9 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 		if wrong == "" && (k.Op == history.OpInspect || ret.Phase == history.Fail) {
 			wrong, proof = x.checkHolder(k, disturbances, p)
 		}
-		// The call counts as judged if it gave an answer or was found wrong. A call that only
-		// returned an error is exempt if a fault or a slow server may have caused the error.
+		// The call counts as judged if it said who holds the lock or whether it is held, or if a
+		// mistake was found. A call that only returned an error is exempt if a fault or a slow server
+		// may have caused the error.
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
 			x.tally.Count(index.NotExempt)
@@ -193,8 +195,8 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// The acquire should report "held" as a definite failure. "Held" with an unknown outcome is
-	// accepted too if any client was disturbed during the call.
+	// The acquire should report "held" as a definite failure. It may instead report "held" together
+	// with an unknown outcome, but only if some client was disturbed during the call.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire must have seen the holder if it sent requests, was not very short, and was
 	// undisturbed.
@@ -221,9 +223,9 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 }
 
 // heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
-// none. The candidates are the last four of l.Grants[:known], where known is the number of grants
-// that had returned when the call in question began. To overlook an older grant can only favor the
-// lock.
+// none. The argument known is the number of grants that had returned when the caller's acquire or
+// inspect began. Only the last four of those grants are examined. Overlooking an older grant may
+// hide a violation, but cannot invent one.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
 	for _, g := range l.Grants[max(0, known-4):known] {
 		if g.LastHold().From < from && g.LastHold().To > to && to < g.Expiry {
@@ -280,10 +282,10 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	return "", -1
 }
 
-// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. known is
-// the number of grants of l that had returned when the call began. The token must not be less than
-// the token of the last of these grants. If ret names a holder, it must also have a token, and that
-// token must not belong to another client. The results are as for checkHolder.
+// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. The
+// argument known is the number of grants of l that had returned when the call began. The token must
+// not be less than the token of the last of these grants. If ret names a holder, it must also have
+// a token, and that token must not belong to another client. The results are as for checkHolder.
 func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
 	if known > 0 {
 		if g := l.Grants[known-1]; ret.Token < g.Token {
@@ -297,9 +299,9 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	if ret.Token == 0 {
 		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}
-	// Look for the owner of the token among the grants around the time of the call. It is no
-	// violation if there is none, because a client may have taken the lock without learning of it,
-	// and the history then has no grant with that token.
+	// Look for the owner of the token among the grants around the time of the call. It is not a
+	// violation if no grant has the token, because a client may have taken the lock without learning
+	// of it, and the history then has no grant with that token.
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		owns := g.Token == ret.Token && g.Mode == history.Exclusive
 		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {

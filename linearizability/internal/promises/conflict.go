@@ -1,8 +1,8 @@
 package promises
 
-// This file words the violations of lock-linearizability, which linearizability.go finds. A
-// conflict is a set of holds that no sequential lock could have produced, and from which no hold
-// can be left out (see model.Conflict).
+// This file writes the messages for the violations of lock-linearizability, which
+// linearizability.go finds. A conflict is a set of holds that no sequential lock could have
+// produced, and from which no hold can be left out (see model.Conflict).
 
 import (
 	"fmt"
@@ -22,9 +22,9 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 		// LeaseHolds numbers the attempts of a lock after its grants.
 		return x.wrongHolder(l, l.Attempts[conflict[0].ID-len(l.Grants)])
 	}
-	// Cite the acquire of every grant in the conflict. For the grants that were in the way of
-	// conflict[0], or a grant that contradicts itself, also cite the events that show how long the
-	// grant lasted.
+	// Cite the acquire of every grant in the conflict. Also cite the last successful renewal, the
+	// failed renewal and the release, which show how long a grant lasted. They are left out for
+	// conflict[0], whose start is what matters, unless it is the only grant in the conflict.
 	var events []int
 	for _, h := range conflict {
 		g := l.Grants[h.ID]
@@ -40,8 +40,9 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
-	// Check the conflict again, ignoring tokens. If no conflict remains, the tokens are to blame.
-	// An error also yields nil, and so leads to the description that blames the tokens.
+	// Check the conflict again, ignoring tokens. If no conflict remains, the tokens are to blame. If
+	// this second check ends with an error, it returns no conflict either, so the message blames the
+	// tokens then too.
 	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
@@ -109,8 +110,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 	property.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
 		t.Client, index.Text(t.From), index.Text(t.To), t.Holder(), l.Name, t.Holder())
 	events := []int{t.Began, t.Ended}
-	// Cite the last grant that the named client had received by then, and the release of that
-	// grant. last is the event of that grant, or -1.
+	// Cite the last grant that the named client had received by then, and the release of that grant.
+	// The variable last is the event of that grant, or -1.
 	last := -1
 	for _, g := range slices.Backward(l.Grants) {
 		if g.Client != t.Holder() || g.Acquire.To > t.To {

@@ -1,7 +1,7 @@
 package promises
 
-// This file checks the property data-kept. Some locks store data together with the lock, which a
-// holder can read (history.OpLoad) and change (history.OpStore). In a history, the data is one
+// This file checks the property data-kept. Some locks store data in the lock's record. A holder can
+// read the data (history.OpLoad) and change it (history.OpStore). In a history, the data is one
 // number.
 
 import (
@@ -15,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A stored is a value of a lock's data, with the event in which a holder read or wrote the value.
+// The type stored is a value of a lock's data, with the event in which a holder read or wrote the
+// value.
 type stored struct {
 	value int64
 	at    int // the index of the event
@@ -23,12 +24,13 @@ type stored struct {
 
 // A dataUse is what the holder of one grant did with the data of its lock.
 type dataUse struct {
-	// found is the value that the holder read, or nil if the holder did not read the data.
+	// The field found is the value that the holder read, or nil if the holder did not read the data.
 	found *stored
 	// changes are the values that the holder may have left in the store, oldest first. A change is
 	// uncertain at first, because the lock stores it only with a later write, such as a renewal.
 	changes []stored
-	// sure means that changes[0] was definitely stored, and so has replaced all earlier values.
+	// The field sure is true if changes[0] was definitely stored, and so has replaced all earlier
+	// values.
 	sure bool
 }
 
@@ -47,9 +49,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
 			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))
 		})
-		// possible has the values that the data may have now. It is empty while the value is
-		// unknown: at the start and after tampering, until a holder reads the data or definitely
-		// stores a value.
+		// The slice possible has the values that the data may have now. It is empty while the value is
+		// unknown: at the start and after tampering, until a holder reads the data or definitely stores
+		// a value.
 		var possible []stored
 		epoch := 0
 		for _, g := range grants {
@@ -63,7 +65,8 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 				possible = possible[:0]
 				epoch = now
 			}
-			// A read must find one of the possible values, and then leaves no other value possible.
+			// A read must find one of the possible values, and from then on only the value that it found
+			// is possible.
 			if use.found != nil {
 				reads++
 				if len(possible) > 0 {
@@ -76,7 +79,8 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 				}
 				possible = append(possible[:0], *use.found)
 			}
-			// Add the holder's changes. An unknown value stays unknown unless a change is sure.
+			// Add the holder's changes. An unknown value stays unknown unless one of the changes was
+			// definitely stored.
 			if use.sure {
 				possible = possible[:0]
 			}
@@ -134,8 +138,8 @@ func (u *dataUse) add(i int, e *history.Event) {
 	}
 }
 
-// dataViolation returns the violation for a holder that read an impossible value, use.found. last
-// is the last value that the data is known to have had.
+// dataViolation returns the violation for a holder that read an impossible value, use.found. The
+// argument last is the last value that the data is known to have had.
 func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
 	e := &x.Events[use.found.at]
 	before := &x.Events[last.at]

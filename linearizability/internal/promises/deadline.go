@@ -1,6 +1,6 @@
 package promises
 
-// This file has what the properties with time limits share: it computes deadlines, and tells
+// This file has helpers for the properties that have time limits. They compute deadlines, and tell
 // whether something other than the lock may be to blame for a delay.
 
 import (
@@ -12,13 +12,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// checkDeadline judges and tallies one case with a time limit: the client had to do something
-// within d of the time from, and the case ended at the time to. It returns the deadline, and
-// whether the deadline was missed. Pauses of the client and late timers extend the deadline, and a
-// case that is in time only for that reason is tallied as exempt.
+// checkDeadline judges and tallies one case in which a client had to do something within the time
+// limit d. The arguments from and to are when the case began and ended. checkDeadline returns the
+// deadline, and whether the deadline was missed. Pauses of the client and late timers extend the
+// deadline, and a case that is in time only for that reason is tallied as exempt.
 //
-// A case that ended within d is tallied under early. The caller passes NotExempt if the client did
-// what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
+// The argument early says how to tally a case that ended within d. The caller passes NotExempt if
+// the client did what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
@@ -68,9 +68,9 @@ func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	return len(clients)
 }
 
-// roundTrips returns how long n requests in a row may take, if each takes roundTrip and the first
-// also has to open a connection. It computes in floating point to avoid an overflow, and returns at
-// most history.Forever.
+// roundTrips returns how long n requests in a row may take. Each takes the given round trip, and
+// the first also has to open a connection. It computes in floating point to avoid an overflow, and
+// returns at most history.Forever.
 func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
 	if n == 0 {
 		return 0
@@ -88,13 +88,14 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	return index.NotExempt
 }
 
-// measured reports whether the store can be assumed to have responded promptly to the call that
-// returned with event ret.
+// measured reports whether the store can be assumed to have responded promptly to a call. The
+// argument ret is the event with which the call returned.
 //
 // A result normally has the number of requests that its call sent. The executor leaves that number
 // out to mark a call during which the server was slow although no fault was injected. Some
-// histories, such as those of external programs, have no request counts at all. In those, every
-// call counts as measured, and only Params.Disturbed can excuse a slow call.
+// histories, such as those of libraries and programs whose requests the executor cannot count, have
+// no request counts at all. In those, every call counts as measured, and only Params.Disturbed can
+// excuse a slow call.
 func (x *checker) measured(ret int) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
 
 // cutShort returns ExemptCutShort if k has no result, because its client crashed or the history

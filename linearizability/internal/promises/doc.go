@@ -1,7 +1,8 @@
-// Package promises checks a history against what its lock promises beyond the default invariants,
-// the rules of docs/reference/checker.md that apply to every lock. A lock declares its promises,
-// such as fairness or fencing tokens, in [history.Promises]. The promises enable properties, and
-// each property gets a result of its own; docs/reference/properties.md lists them.
+// Package promises checks a history against the promises of its lock. Promises go beyond the
+// default invariants, which are the rules of docs/reference/checker.md that apply to every lock. A
+// lock declares its promises, such as fairness or fencing tokens, in [history.Promises]. The
+// promises enable properties, and each property gets a result of its own;
+// docs/reference/properties.md lists them.
 //
 // Start with [Check]. [Properties] names the method that checks each property. The methods read the
 // history as package index has arranged it: as locks, calls, grants and holds.
@@ -13,12 +14,14 @@
 // The checker then assumes whichever is better for the lock, and calls the case exempt. So a
 // reported violation is real, and weaker promises never cause more violations.
 //
-// Each check keeps a tally of the cases that it has judged (index.NotExempt) and of the exempt
-// cases, by reason. The tally is reported as the evidence for the result.
-// docs/reference/evidence.md defines the cases of each property, and the exemptions.
+// Each check tallies its cases, that is, counts them in an index.Tally. A case that was judged is
+// tallied as index.NotExempt, and an exempt case under its reason. The tally is reported as the
+// evidence for the result. docs/reference/evidence.md defines the cases of each property, and the
+// exemptions.
 //
 // A stall of the host extends the deadlines of all clients. Package linearizability first checks a
-// property as if there had been no stalls, and allows for them in a second pass if the first fails.
+// property as if there had been no stalls, and allows for the stalls in a second pass only if the
+// first pass finds a violation.
 //
 // # Terms
 //
@@ -30,14 +33,15 @@
 //     holds a lock, without acquiring the lock.
 //   - A call is in doubt if its outcome is unknown: its requests may or may not take effect.
 //   - The attempts of a lock are the acquires that failed or are in doubt, and the inspects that
-//     named a holder. A revived attempt is no real call. It stands for a late request of an
-//     acquire, which may take the lock again after the acquire has returned (see
+//     named a holder. A revived attempt is not a real call. It stands for a delayed request of an
+//     acquire. Such a request may take the lock again after the acquire has returned (see
 //     [history.Cleanup]).
 //   - A client is disturbed while it is paused, or while a fault may keep it from the store. All
-//     faults have healed at the time Params.HealAt.
+//     faults have healed, that is, ended, at the time Params.HealAt. A client has a slow link if
+//     its round trip to the store, even without faults, is longer than the promised MaxRoundTrip.
 //   - The record of a lock is its entry in the store. Tampering is a change of the record from
-//     outside, that is, not by a client. It leaves the record damaged until a writer that asked
-//     afterwards is granted the lock. An epoch is the time from one tampering to the next.
+//     outside, that is, not by a client. It leaves the record damaged until a writer that began its
+//     acquire afterwards is granted the lock. An epoch is the time from one tampering to the next.
 //
 // # Conventions
 //

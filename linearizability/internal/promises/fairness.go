@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// starvation checks that at most WaitGrants grants go to other clients while one client waits. Only
-// the part of a wait counts in which the faults have healed and the waiter has its place.
+// starvation checks that at most WaitGrants grants go to other clients while one client waits. A
+// wait counts only from when the faults have healed and the waiter has its place.
 func (x *checker) starvation(p *history.Params) verdict.Property {
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
@@ -76,13 +76,13 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
-// grantsToOthers counts the grants of k's lock to other clients, from the time from until k stops
-// waiting. If at most limit grants were made in that time, no violation is possible, and
-// grantsToOthers returns the number of all these grants without looking at whom they went to.
+// grantsToOthers counts the grants of k's lock to other clients, between the time in the argument
+// from and the end of the wait k. As a shortcut, it counts the grants to k's own client too if the
+// total does not exceed limit, because no violation is possible then.
 //
 // If k is a reader, grants to other readers count only up to the time readersUntil. A reader that
 // polls needs some time to notice that it may share the lock. Any number of other readers may be
-// granted the lock during that time, and they are not what keeps k waiting.
+// granted the lock during that time, but their grants do not delay k.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
@@ -97,9 +97,9 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 	return n
 }
 
-// fairness checks that an undisturbed waiter is not overtaken, that is, that the lock does not go
-// first to an acquire that began after the waiter had its place. Readers do not overtake each
-// other, because they can hold the lock together.
+// fairness checks that an undisturbed waiter is not overtaken, that is, passed by an acquire that
+// began after the waiter had its place. Readers do not overtake each other, because they can hold
+// the lock together.
 //
 //	c0  |======= holds =======|
 //	c1     |--------+--------waits--------------
@@ -156,8 +156,8 @@ func placedBy(k *index.Call, p *history.Params) time.Duration {
 	return at + p.Promises.FairAfter
 }
 
-// overtakenAtAll returns the first grant that overtook the wait k, or nil, for a lock that promises
-// StrictOrder. placed is the time by which k had its place.
+// overtakenAtAll returns the first grant that overtook the wait k, or nil. It is for a lock that
+// promises StrictOrder. The argument placed is the time by which k had its place.
 //
 // The wait is exempt if its client was disturbed or the record was damaged, because the waiter may
 // then have lost its place. A disturbance or damage that began only after k was overtaken is no
@@ -188,14 +188,14 @@ func (x *checker) overtakenAtAll(
 }
 
 // overtakenAfterRelease is like overtakenAtAll, for a lock that promises FairAfter but not
-// StrictOrder. Such a lock is allowed more:
+// StrictOrder. Such a lock has three further exceptions:
 //
 //   - A try may overtake. So may an acquire that has reached its wait limit, because it may end
 //     with one last try.
 //   - A takeover may overtake, because after an expiry the lock may go to the client that has
 //     watched the lease for longest.
-//   - A wait is exempt if more than one other client was disturbed during the wait, because the
-//     waiters may lose their order when all waiters ahead of them have stopped responding.
+//   - A wait is exempt if more than one other client was disturbed during the wait, because a lock
+//     may reorder its queue after several waiters at the front have stopped responding.
 func (x *checker) overtakenAfterRelease(
 	k *index.Call, placed time.Duration, disturbances []history.Interval,
 ) (*index.Grant, index.Exemption) {
@@ -214,8 +214,8 @@ func (x *checker) overtakenAfterRelease(
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
-		// g has passed k, which is wrong unless g was a try or may have been a takeover. It was no
-		// takeover if it joined a reader that held the lock, or if the lock had been released.
+		// g has passed k, which is wrong unless g was a try or may have been a takeover. g was not a
+		// takeover if it is a reader that joined another reader, or if the lock had been released.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
@@ -226,9 +226,10 @@ func (x *checker) overtakenAfterRelease(
 	return nil, index.NotExempt
 }
 
-// releasedBy reports whether the last of the grants had been released successfully by the time at,
-// and so had the readers just before it that have the same token. If not, a grant at that time may
-// be a takeover. grants must not be empty.
+// releasedBy reports whether the lock had been released successfully by the given time. That
+// requires a release of the last of the grants. It also requires a release by each reader just
+// before that grant that has the same token, because those readers shared the lock. Without these
+// releases, a grant at that time may be a takeover. grants must not be empty.
 func releasedBy(grants []*index.Grant, at time.Duration) bool {
 	last := grants[len(grants)-1]
 	for _, g := range slices.Backward(grants) {

@@ -22,7 +22,7 @@ import (
 //	c1       |-----waits--|<-- HandOff -->|    c1 must have the lock by here
 //
 // An acquire that is given up may have taken the lock without its caller's knowledge. An
-// undisturbed client has HandOff to free the lock again, and only then does the waiter's time
+// undisturbed client has HandOff to free the lock again, and only then does the waiter's time limit
 // begin:
 //
 //	c0  |--acquire, given up--|<-- HandOff -->|
@@ -42,8 +42,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// In a history without request counts, a stall of the host only extends deadlines. A stall
-		// that is long enough to make a request fail is listed in p.Disturbed as well.
+		// This history does not record how many requests its calls sent (see measured). In such a
+		// history, p.Disturbed also lists every stall that is long enough to make a request fail. The
+		// other stalls of the host only extend deadlines, and do not count as faults.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -63,7 +64,7 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 }
 
 // handedOver reports whether the wait k ended with a hand-off: k was granted the lock, and the
-// previous grant had kept k out and was released during the wait.
+// previous grant, which could not share the lock with k, was released during the wait.
 func (x *checker) handedOver(k *index.Call) bool {
 	grants := x.ByName[k.Lock].Grants
 	i, granted := slices.BinarySearchFunc(grants, k.Ended, func(g *index.Grant, ret int) int {
@@ -82,11 +83,11 @@ type handOffChecker struct {
 	p *history.Params
 	// limit is how long a free lock may take to reach a waiter; see handOffLimit.
 	limit time.Duration
-	// excluded are the intervals in which a client was disturbed, sorted by start. They do not
-	// count toward that client's deadlines.
+	// The field excluded has the intervals in which a client was disturbed, sorted by start. They do
+	// not count toward that client's deadlines.
 	excluded []history.Interval
-	// faults are the intervals in which a client's requests may have failed. They are the same as
-	// excluded, except that handOff may leave out the stalls of the host.
+	// The field faults has the intervals in which a client's requests may have failed. It equals the
+	// field excluded, except that the method handOff may leave out the stalls of the host.
 	faults []history.Interval
 	// free has the result of freeTimes for each lock, by name.
 	free map[string][]index.Span
@@ -108,8 +109,9 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	case !f.undisturbed(k.Client, k.From, until), slowLink(f.p, k.Client):
 		why = index.ExemptDisturbed
 	}
-	// Visit the free intervals that overlap the wait. Even a wait with an exemption is a violation
-	// if it was too long without the time in which its client was disturbed.
+	// Visit the free intervals that overlap the wait. Even a wait with an exemption can be a
+	// violation: the time in which its client was disturbed is subtracted, and the rest may still be
+	// too long.
 	times := f.free[k.Lock]
 	first, _ := slices.BinarySearchFunc(times, k.From, func(f index.Span, at time.Duration) int { return cmp.Compare(f.To, at) })
 	for _, free := range times[first:] {
@@ -135,8 +137,8 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 
 // deadWaiters returns the extra time that is allowed for a hand-off of the lock during [from, to].
 // That is the promised time DeadWaiters if a dead waiter may have been in the queue then, and
-// otherwise 0. A dead waiter is an entry in the queue that its client has left behind, for example
-// by crashing, and that the other waiters have to time out.
+// otherwise 0. A dead waiter is a queue entry whose client no longer maintains it, for example
+// because the client has crashed. The other waiters have to wait until the entry times out.
 func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.Duration {
 	if f.p.Promises.DeadWaiters == 0 {
 		return 0
@@ -190,18 +192,19 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 // held returns the interval in which the grant l.Grants[k] may have occupied the lock.
 //
 // A grant that was not released occupies the lock until the next grant, and not only until its
-// lease expires, because a client that waits for the expiry may have only just started its timer.
+// lease expires. The reason is that a waiter may measure the ttl on its own clock, from when it
+// first saw the lease. So the waiter may rightly take over much later than the expiry.
 func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
 	// A disturbed or slow client may have taken the lock long before its acquire returned, and may
 	// even have lost and retaken the lock without knowing. Any other client learns of its grant at
-	// once, so the moment before the return is ignored.
+	// once, so its grant counts from when the acquire returned.
 	from := g.Sent
 	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
 		from = g.Acquire.To
 	}
-	// A successful release has freed the lock if the lock promises so. Without that promise, it
-	// must still have freed the lock if no fault kept its request from the store.
+	// A successful release has freed the lock if the lock promises so. Without that promise, the
+	// release counts only if no fault can have kept its request from the store.
 	freed := g.Release.Succeeded() &&
 		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
 	// One release may not be enough if the client may have acquired its own lease again without
@@ -219,17 +222,18 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	return index.Span{From: from, To: f.takenAfter(l, g.Acquire.To)}
 }
 
-// takenAfter returns the time at which the first writer returned that certainly took l after the
-// time at. By then, whoever had the lock at the time at has lost it. takenAfter returns index.Never
-// if there is no such writer.
+// takenAfter returns by when the holders of l at the given time have certainly lost the lock. It
+// finds the first writer that certainly took l after that time, and returns when the writer's
+// acquire returned. It returns index.Never if there is no such writer.
 func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(at):] {
 		if g.Mode == history.Shared {
 			continue
 		}
-		// g took the lock after the time at if its request was sent later. It also did if its
-		// client was responsive during the last f.limit of the call and that period began later,
-		// because the call would have returned sooner if it had taken the lock before that period.
+		// There are two proofs that g took the lock after the given time. One is that its request was
+		// sent later. The other is that the acquire returned more than f.limit later, and its client
+		// got prompt replies during that last f.limit. If such a client had taken the lock earlier, its
+		// acquire would have returned earlier too.
 		if from := g.Acquire.To - f.limit; g.Sent > at || from > at && f.responsive(g.Client, from, g.Acquire.Ended) {
 			return g.Acquire.To
 		}
@@ -269,8 +273,9 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
 
-// responsive reports whether the client got prompt replies from the time from until one of its
-// calls returned with the event at: no fault affected the client, and the server was not slow.
+// responsive reports whether the client got prompt replies during an interval: no fault affected
+// the client, and the server was not slow. The argument from is the start of the interval. The
+// argument at is the event at its end, which is the result of one of the client's calls.
 func (f *handOffChecker) responsive(client int, from time.Duration, at int) bool {
 	return f.x.measured(at) && f.undisturbed(client, from, f.x.Events[at].Time())
 }

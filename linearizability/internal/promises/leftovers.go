@@ -13,9 +13,9 @@ import (
 // waiters. This file computes how long such leftovers may last, so that the checks of other files
 // do not blame the lock for the delay.
 
-// handOffTrips returns the part of the time limit for a hand-off that depends on the network:
-// HandOffRoundTrips round trips of the slowest client, which may be next in line. It returns 0 if
-// the round trips are unknown.
+// handOffTrips returns the part of the time limit for a hand-off that depends on the network: the
+// round trip of the slowest client, which may be next in line, times the promised number
+// HandOffRoundTrips. It returns 0 if the round trips are unknown.
 func handOffTrips(p *history.Params) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
@@ -23,29 +23,30 @@ func handOffTrips(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
-// handOffLimit returns how long a free lock may take to reach a waiter, if no dead entry in the
-// queue is in the way (see place).
+// handOffLimit returns how long a free lock may take to reach a waiter, unless a client has left an
+// entry behind in the queue of waiters (see place.dead).
 func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
 
-// withdrawnBy returns the time by which t, an acquire in doubt, can no longer occupy the lock,
-// because its client has withdrawn it: the client has undone whatever t may have written. A lock
-// that promises Withdraws keeps trying to do that for the promised time. A client that is disturbed
-// needs a few round trips after the end of the disturbance:
+// withdrawnBy returns the time by which the client of t, an acquire in doubt, has withdrawn t. To
+// withdraw an acquire is to undo whatever it may have written, so that it no longer occupies the
+// lock. A lock that promises Withdraws keeps trying to do that for the promised time. A client that
+// is disturbed needs a few round trips after the end of the disturbance:
 //
 //	disturbance    [==========================]
 //	acquire     |------given up|              |-round trips-|    withdrawn by here
 //	               |<---------- at most Withdraws --------->|
 //
 // withdrawnBy returns index.Never if the client cannot be relied on to withdraw t. That is so if
-// the lock does not promise it, if t is a revived attempt, or if the server was slow. It is also so
-// if the client crashed, was denied access, or was disturbed for longer than the lock keeps trying.
+// the lock does not promise both Withdraws and HandOff, if t is a revived attempt, or if the server
+// was slow. It is also so if the client crashed, was denied access to the store, or was disturbed
+// for longer than the lock keeps trying.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	// began is the earliest time at which the client may have begun to withdraw, and done the time
-	// by which it must have finished. Without a fault, the client begins when its caller stops
-	// waiting. A fault can make it begin earlier, because a request has failed, and finish later.
+	// The withdrawal lies within [began, done]. Without a fault, the client begins when its caller
+	// stops waiting. With a fault, the client may begin earlier, as soon as a request has failed. It
+	// may also finish later.
 	began := x.WaitEnd(t)
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {
@@ -61,7 +62,7 @@ func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []h
 	return done
 }
 
-// crashesBy reports whether the client of k crashed between the invoke of k and the time at.
+// crashesBy reports whether the client of k crashed between the invoke of k and the given time.
 func (x *checker) crashesBy(k *index.Call, at time.Duration) bool {
 	crash := x.CrashAfter(k.Began)
 	return crash >= 0 && x.Events[crash].Time() <= at
@@ -72,17 +73,17 @@ type place struct {
 	index.Span
 	// call is the acquire.
 	call *index.Call
-	// dead means that the client may have failed to remove the entry, for example because it
-	// crashed. The other waiters then have to time the entry out.
+	// The field dead is true if the client may have failed to remove the entry, for example because
+	// it crashed. The other waiters then have to wait until the entry times out.
 	dead bool
 }
 
 // places returns the place of each acquire of l. Even a try has a place, because a try may join the
 // queue after it has lost a race for the lock.
 //
-// A place normally ends soon after its call, which needs as long to leave the queue as to join it.
-// A dead place may last until a writer that asked later is granted the lock, because only that
-// grant shows that the entry is no longer in the way.
+// A place normally ends soon after its call, because leaving the queue takes as long as joining it.
+// A dead place may last until the lock is granted to a writer that began its acquire later. Only
+// such a grant shows that the entry is no longer in the way.
 func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
@@ -93,7 +94,7 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	disturbances := x.disturbances(p)
 	var all []place
 	for _, k := range l.Acquires {
-		// left is the time by which the acquire has left the queue.
+		// The variable left is the time by which the acquire has left the queue.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
 		dead := slowLink(p, k.Client) || x.unmeasured(k) != index.NotExempt
 		if k.Returned() && k.InDoubt() {

@@ -2,7 +2,7 @@ package promises
 
 // This file checks the property lock-linearizability. It translates the grants and responses of a
 // lock into the holds of package model, which asks Porcupine, a linearizability checker, whether
-// they can be put in a legal order. conflict.go words the violations.
+// they can be put in a legal order. conflict.go writes the messages for the violations.
 
 import (
 	"cmp"
@@ -56,8 +56,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 }
 
 // whyUncheckable returns the reason why lock-linearizability cannot be checked with the promises in
-// p, or "" if it can be. The check needs a promise that some response could contradict: a shortest
-// lease or, for a lock with one permit, tokens or a release that proves that the lock was held.
+// p, or "" if it can be. The check needs a promise that some response could contradict, such as
+// ShortestLease. For a lock with one permit, it is also enough to promise Tokens, or that a
+// successful release proves that the lock was held.
 func whyUncheckable(p *history.Params) string {
 	switch promised := &p.Promises; {
 	case promised.ShortestLease > 0:
@@ -76,16 +77,16 @@ func whyUncheckable(p *history.Params) string {
 // Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
 // lease can have ended in the store. It also tallies the grants whose end is uncertain.
 //
-// The check with model.Lease does not cover these intervals completely. That model lets a lease end
-// as soon as its client may have acquired the lock again, but acquiring the lock again does not
-// free it for other clients.
+// These intervals need a check of their own, besides the check of LeaseHolds. That check lets a
+// lease end as soon as its client may have acquired the lock again. But a client that acquires the
+// lock again does not free it for other clients.
 func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
 		end, _ := possibleEnds(g, p)
 		if p.Holders > 1 {
-			// A permit of a semaphore is relied on only until it may have expired, whatever its
-			// release reports later.
+			// In a semaphore, a permit counts as taken only until it may have expired, even if its
+			// release later reports success.
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
@@ -107,7 +108,7 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 }
 
 // countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
-// otherwise. end is the earliest time at which g may have ended.
+// otherwise. The argument end is the earliest time at which g may have ended.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
 	// released is true if no release is in doubt: the release succeeded, or none was made.
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
@@ -125,13 +126,14 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 	}
 }
 
-// possibleEnds returns the interval end in which the lease of g may have ended in the store. gap is
-// a part of end in which the lease cannot have ended, and is usually empty.
+// possibleEnds returns two intervals. The first is the time in which the lease of g may have ended
+// in the store. The second, gap, is a part of the first in which the lease cannot have ended, and
+// is usually empty.
 //
-// In general, a lease can end once its release was invoked or it may have expired, and no time is
-// known by which it must have ended. It cannot have ended before its last successful renewal was
-// sent, because a lease that the store has ended never comes back. The results of the release and
-// of failed renewals narrow the interval.
+// In general, the interval begins with the invoke of the release or with the earliest possible
+// expiry, whichever comes first, and it has no end. The lease cannot have ended before its last
+// successful renewal was sent, because a lease that the store has ended never comes back. The
+// results of the release and of failed renewals narrow the interval.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
 	release := g.Release.From
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
@@ -147,12 +149,12 @@ func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval)
 		// The lease was over when the release returned, but may have expired before.
 		to = g.Release.ReturnedAt()
 	case g.ReleaseFailedInStore(p) && g.Release.From > g.Acquire.To:
-		// The store told the release that the lease was already over.
+		// The store refused the release, because the lease was already over.
 		to = g.Release.ReturnedAt()
 	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from:
-		// The release did not take effect: either the history says so, or the lease was still
-		// renewed after the last time at which the release could have. So the lease can only
-		// expire.
+		// The release did not take effect, so the lease can only expire. Either the history says so, or
+		// a renewal that was sent after NotAfter still succeeded. NotAfter is the last time at which
+		// the release could have taken effect.
 		from = max(g.Extended, g.Expiry)
 	case g.Release.NotAfter() > 0:
 		// The release is in doubt. It took effect by NotAfter or never, so the lease cannot end
@@ -171,9 +173,9 @@ func interval(from, to time.Duration) model.Interval {
 	return model.Interval{From: from, To: to}
 }
 
-// LeaseHolds returns the model and the holds with which the property lock-linearizability checks l,
-// a lock with one permit. There is a hold for each grant, and for some of the attempts (see
-// reports). The hold of l.Grants[i] has the ID i, and the hold of l.Attempts[i] has the ID
+// LeaseHolds returns the model and the holds for the check of lock-linearizability on l. The lock
+// must have a single permit. There is a hold for each grant, and for some of the attempts (see the
+// function reports). The hold of l.Grants[i] has the ID i, and the hold of l.Attempts[i] has the ID
 // len(l.Grants)+i.
 func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	var holds []*model.Hold
@@ -190,8 +192,8 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 		h.Acquire = interval(g.Sent, g.Acquire.To)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
 		if h.End.From > h.Acquire.To {
-			// The grant certainly had the lock when its acquire returned. Let it start at that
-			// instant, because an earlier start could only add conflicts.
+			// The grant certainly had the lock when its acquire returned. Let it start at that instant,
+			// because a longer hold could only conflict with more holds.
 			h.Acquire.From = h.Acquire.To
 			certain.Of(g.Client).Add(g.Acquire.To, h.End.From)
 		}
@@ -207,14 +209,16 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	return model.Lease{Tokens: p.Promises.Tokens}, holds
 }
 
-// reports returns the holds that stand for attempts of l. There is a model.Reported hold for each
-// response that names a holder and could be wrong, and a model.Indeterminate hold for each acquire
-// in doubt that may explain one of those responses.
+// reports returns the holds that stand for attempts of l. A response that names a holder, and could
+// be wrong, becomes a model.Reported hold: a claim that the named client had the lock during the
+// call. An acquire in doubt that may explain such a response becomes a model.Indeterminate hold,
+// which may or may not have taken effect.
 //
-// asking has the intervals in which each client had an acquire in progress, and certain the
-// intervals in which each client certainly had the lock.
+// The argument asking has the intervals in which each client had an acquire in progress. The
+// argument certain has the intervals in which each client certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
-	// last has, for each client, the end of the last call that named the client as the holder.
+	// The map last has, for each client, the end of the last call that named the client as the
+	// holder.
 	last := map[int]time.Duration{}
 	for i, t := range l.Attempts {
 		switch {

@@ -15,8 +15,9 @@ import (
 )
 
 // lossNotice checks that a holder is notified within NoticeSlack of the loss of its lease. The loss
-// happens when the lease expires by the holder's own clock or, if the history has no such expiry,
-// when another client takes the lock over. Time in which the holder is paused does not count:
+// happens when the lease expires by the holder's own clock. If the history has no such expiry, the
+// loss happens when another client takes the lock over. Time in which the holder is paused does not
+// count:
 //
 //	loss            deadline
 //	  |-NoticeSlack-|                       the holder is running
@@ -36,8 +37,8 @@ func (x *checker) lossNotice(p *history.Params) verdict.Property {
 	return x.result(worst, "losses reported in time: %d", x.tally[index.NotExempt]+x.tally[index.ExemptStalled])
 }
 
-// checkNotice checks that the holder of g was notified within slack, if it lost its lease. h is the
-// first hold of g.
+// checkNotice checks that the holder of g was notified in time, if it lost its lease. The argument
+// slack is the time limit. h is the first hold of g.
 func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration) {
 	loss := g.Expire
 	gaveUp := g.GivenUp()
@@ -82,8 +83,9 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 }
 
 // leaseKept checks that no lease is reported lost, by a loss signal or a failed renewal, while it
-// should still be valid. A lease should be valid for the shorter of ShortestLease and ShortestHold
-// after its last extension, which is when the last successful acquire or renewal was sent.
+// should still be valid. The last extension of a lease is when its last successful acquire or
+// renewal was sent. From then on, the lease should be valid for ShortestLease or ShortestHold,
+// whichever is shorter.
 //
 //	extension
 //	    |======= promised to be valid =======|
@@ -106,9 +108,9 @@ func (x *checker) leaseKept(p *history.Params) verdict.Property {
 	return x.result(first, "no valid lease was reported lost in %s", humanize.Counted(len(x.Grants), "grant"))
 }
 
-// checkLosses records a violation for each report of the loss of g that came less than the duration
-// valid after the last extension, and has no exemption. It returns the exemption of the last early
-// report that has one, or NotExempt.
+// checkLosses records a violation each time that g was reported lost too early, unless the report
+// has an exemption. The argument valid is how long the lease must last after its last extension.
+// checkLosses returns the last exemption that it found, or NotExempt.
 func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Promises) (excuse index.Exemption) {
 	for _, l := range g.Losses {
 		e := &x.Events[l.Event]
@@ -136,21 +138,21 @@ func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Pr
 	return excuse
 }
 
-// lossExemption returns what may really have ended the lease of g before its loss was reported at
-// the time at, or NotExempt if nothing can have. Whether the lease should have ended in that way is
-// for other properties to check.
+// lossExemption returns what may really have ended the lease of g by the given time, when its loss
+// was reported. It returns NotExempt if nothing can have ended the lease. Whether the lease should
+// have ended in that way is for other properties to check.
 func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history.Promises) index.Exemption {
 	l := g.Lock
 	switch {
 	case l.NextTamper(g.Sent) <= at:
 		return index.ExemptTampered
 	case min(g.Expiry, g.Retaken) <= at:
-		// Another call of the same client, such as the release of an older grant, may have ended
-		// it.
+		// Another call of the same client, such as the release of an older grant, may have ended the
+		// lease.
 		return index.ExemptOwnLease
 	}
-	// A conflicting grant that returned since the last extension may have replaced g. It cannot
-	// have if both its token and the time of its return show that it came before g.
+	// A conflicting grant that returned since the last extension may have replaced g. The exception
+	// is a grant that certainly came before g: it has a lower token, and it also returned earlier.
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
 		earlier := lower && other.Acquire.To < g.Acquire.To
@@ -162,8 +164,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	// extension.
 	for _, t := range l.Attempts {
 		if t.Revived {
-			// The late request of a revived attempt can only create a key that is absent, and that
-			// ends nobody's lease.
+			// The late request of a revived attempt can only create a key that does not exist. Creating
+			// such a key does not end another client's lease.
 			continue
 		}
 		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {

@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A moment is a time, with the event that a violation cites for that time.
+// A moment is a time together with an event, which the report of a violation shows for that time.
 type moment struct {
 	at time.Duration
 	// event is an index into the history, or -1 for the start or the end of the history.
@@ -42,15 +42,15 @@ type idleTime struct{ from, to moment }
 //	c1     |-------waits--------|====
 //	         |<----- idle ----->|
 //
-// The result is Unknown if there is no violation but nothing was granted after HealAt either,
-// because the run then does not show that the lock still works.
+// If there is no violation, but nothing was granted after HealAt, the result is Unknown, because
+// the run then does not show that the lock still works.
 func (x *checker) progress(p *history.Params) verdict.Property {
 	bound := progressBound(p)
 	heal := p.HealAt
 	if bound == 0 {
 		return notApplicable("ttl or liveness bound not given")
 	}
-	granted := 0              // the number of locks that were granted after HealAt
+	granted := 0              // the number of locks with a grant after HealAt
 	var requested *index.Lock // the first lock with an acquire in progress after HealAt, or nil
 	for _, l := range x.Locks {
 		// Report at most one violation for each lock.
@@ -102,8 +102,8 @@ func progressBound(p *history.Params) time.Duration {
 	return 0
 }
 
-// tooLong reports whether the part of idle after HealAt is longer than progressBound, even with the
-// allowance for stalls of the host and late timers.
+// tooLong reports whether an idle time is longer than progressBound. Only the part after HealAt
+// counts, and the bound is extended for stalls of the host and for late timers.
 func (x *checker) tooLong(idle idleTime, p *history.Params) bool {
 	from := max(idle.from.at, p.HealAt)
 	bound := progressBound(p)
@@ -126,14 +126,17 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 // idleLock returns the intervals in which a client asked for l while nobody held it. It ignores
 // free periods that are no longer than bound, because they cannot be violations.
 //
-// Each client's time counts separately, because only a client that keeps watching a lock can tell
-// that its holder has died. Several acquires of one client count as one demand for the lock, unless
-// the client crashed or was closed in between, or the gap between them is too long.
+// Each client's wait counts separately, because a client may have to watch a lock for a whole ttl
+// before it can tell that the holder has died. Several acquires of one client count as one demand
+// for the lock, unless the client crashed or was closed in between, or the gap between them is too
+// long.
 //
-// deaths are the crashes of waiters, in order. A client that asks again joins the queue behind the
-// entries that those waiters have left, so its time counts from the last crash before its acquire.
+// The argument deaths has the crashes of waiters, in order. A crashed waiter leaves its entry in
+// the queue, and a client that acquires again must queue behind that entry. So the client's wait
+// counts only from the last crash before its acquire.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
-	// Find the periods in which nobody held the lock. since is when all holds so far had ended.
+	// Find the periods in which nobody held the lock. The variable since is when all holds so far had
+	// ended.
 	var free []idleTime
 	since := moment{0, -1}
 	for _, h := range l.Holds {
@@ -188,8 +191,8 @@ func (x *checker) deathsInQueue(l *index.Lock, p *history.Params) (deaths []mome
 }
 
 const (
-	// crashTTLs is how long, in ttls, a permit may be unusable if a client took it and crashed
-	// before its acquire returned. The lease lasts for one ttl, and a waiter may need up to another
+	// crashTTLs is how long, in ttls, a permit may be unusable if a client took it and crashed before
+	// its acquire returned. The lease lasts for one ttl, and a waiter may need up to one more ttl
 	// until it polls again.
 	crashTTLs = 2
 	// transitTrips is how many round trips a client needs to take or to release a permit: one read
@@ -200,9 +203,9 @@ const (
 // idlePermit returns the intervals in which the semaphore l had both a free permit and a waiter. It
 // returns nil if l is not a semaphore.
 //
-// The demand of all clients counts together, and a grant does not end an interval, because a permit
-// can be stuck while every waiter soon gets another permit. A correct semaphore soon has either no
-// free permit or no waiter. This one always has both:
+// The waits of all clients count together, and a grant does not end an interval. The reason is that
+// one permit can be stuck while every waiter soon gets another permit. In a correct semaphore, a
+// free permit and a waiter never coexist for long. In this faulty semaphore they always do:
 //
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
 //	permit 2  . . . . . . . . . . . . . . . . . . .   leaked: no client knows that it has it
@@ -211,7 +214,7 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 	if p.Promises.Holders <= 1 {
 		return nil
 	}
-	// waiters and holders say by how much each event changes the number of waiters and holders.
+	// These two maps say by how much each event changes the number of waiters and holders.
 	waiters := map[int]int{}
 	holders := map[int]int{}
 	for _, k := range l.Acquires {
@@ -222,8 +225,8 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		holders[h.Began]++
 		holders[h.Ended]--
 	}
-	// Replay the events of this lock. While the semaphore is idle, since is the start of the
-	// interval.
+	// Replay the events of this lock. While the semaphore is idle, the variable since is the start of
+	// the idle interval.
 	waiting := 0
 	holding := 0
 	idle := false
@@ -235,9 +238,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		}
 		now := moment{e.Time(), i}
 		if idle {
-			// Record the interval so far. Then move its start forward by the time for which e
-			// explains a permit without a holder, so that this time does not count against the
-			// lock.
+			// Record the interval so far. Then move its start forward, because e may show that a permit
+			// only seemed to be free for a while (see withoutHolder). That time must not count against
+			// the lock.
 			all = append(all, idleTime{since, now})
 			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {
@@ -253,9 +256,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 	return all
 }
 
-// withoutHolder returns for how long the event e explains that a permit is in use although the
-// history shows no holder: its client took or released the permit, or may have taken it and
-// crashed. endsAcquire says whether e ends an acquire of the semaphore.
+// withoutHolder returns for how long a permit may have been in use around the event e, although the
+// history shows no holder. That happens while a client takes or releases a permit, and after a
+// client crashes during an acquire. endsAcquire says whether e ends an acquire of the semaphore.
 func withoutHolder(e *history.Event, endsAcquire bool, p *history.Params) time.Duration {
 	takes := e.Op == history.OpAcquire && e.Phase == history.OK
 	releases := e.Op == history.OpRelease && e.Phase != history.Invoke

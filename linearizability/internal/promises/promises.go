@@ -15,7 +15,8 @@ import (
 // A checker is the state of the check of one property. It embeds the index of the history.
 type checker struct {
 	*index.Index
-	// pass gives access to the checks that this package shares with the default invariants.
+	// The field pass has the history as a timeline. It provides the helpers that this package shares
+	// with the checks of the default invariants, such as the search for overlapping holds.
 	pass *timeline.Pass
 	// tally counts the cases of the property. It points to pass.Tally.
 	tally *index.Tally
@@ -25,8 +26,8 @@ type checker struct {
 	placesOf map[*index.Lock][]place
 }
 
-// violate records a violation that happened on the given lock at the time at. size is how long the
-// violation lasted or by how much a limit was missed, or 0 if neither applies. events are the
+// violate records a violation that happened on the given lock at the given time. size is how long
+// the violation lasted or by how much a limit was missed, or 0 if neither applies. events are the
 // events that show the violation, in any order; entries of -1 are ignored. format and args describe
 // the violation in one sentence.
 func (x *checker) violate(lock string, at, size time.Duration, events []int, format string, args ...any) {
@@ -40,13 +41,14 @@ func (x *checker) violate(lock string, at, size time.Duration, events []int, for
 	})
 }
 
-// A result describes only one of the violations of a property. These are the two ways to choose
-// that violation: first chooses the earliest, and worst the one with the greatest size.
+// A result describes only one of the violations of a property. These constants are the two ways to
+// choose that violation: "first" chooses the earliest, and "worst" the violation with the greatest
+// size.
 const first, worst = "first", "worst"
 
-// result returns the result of the check. If violations were recorded, the result is one of them,
-// chosen by which (first or worst), with the number of all violations. Otherwise the result is OK,
-// and format and args give its detail.
+// result returns the result of the check. If violations were recorded, the result describes one of
+// them, and gives the number of all violations. The argument which, "first" or "worst", says how to
+// choose that violation. Otherwise the result is OK, and format and args give its detail.
 func (x *checker) result(which, format string, args ...any) verdict.Property {
 	if len(x.violations) == 0 {
 		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf(format, args...)}
@@ -60,14 +62,16 @@ func (x *checker) result(which, format string, args ...any) verdict.Property {
 	return p
 }
 
-// notApplicable returns the result n/a, with the reason why the property was not checked.
+// notApplicable returns the result "not applicable", with the reason why the property was not
+// checked.
 func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
 // ofOneHolder returns a map whose keys are the properties that assume a single holder, and so
-// cannot be checked for a semaphore. The value is true if p has a promise that exists only to
-// enable the property. It decides only how Check words the reason for the result n/a.
+// cannot be checked for a semaphore. A value is true if the lock has nevertheless made a promise
+// whose only purpose is to enable that property. Check reports the property as not applicable in
+// either case, and uses the value only to word the reason.
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
 		verdict.ProtectedEffectFenced:   false,
@@ -80,11 +84,11 @@ func ofOneHolder(p *history.Promises) map[string]bool {
 	}
 }
 
-// Check checks one property against the history of pass, and returns the result with its evidence.
-// The caller fills in the Name and Class of the result.
+// Check checks one property against the history in the given pass, and returns the result with its
+// evidence. The caller fills in the Name and Class of the result.
 //
-// property must be a name in [Properties] other than mutual exclusion, which package safety checks.
-// Each call needs a new pass, because the cases are counted in pass.Tally.
+// The argument property must be a name in [Properties] other than mutual exclusion, which package
+// safety checks. Each call needs a new pass, because the cases are counted in pass.Tally.
 func Check(pass *timeline.Pass, property string) verdict.Property {
 	p := &pass.Params
 	if promised, ok := ofOneHolder(&p.Promises)[property]; ok && pass.Permits() > 1 {

@@ -18,7 +18,8 @@ import (
 // A resource is the state of the counter that one lock protects, while protectedEffect replays the
 // accesses to it.
 type resource struct {
-	// touched means that an access has been accepted, so that value and valueAt are set.
+	// touched reports whether the resource has accepted any access. The next two fields are set only
+	// if it has.
 	touched bool
 	// value is the last value that was written or, before any write, the first that was read.
 	value int64
@@ -26,11 +27,11 @@ type resource struct {
 	valueAt int
 	// newest is the newest grant with an accepted access (see newerThan), or nil.
 	newest *index.Grant
-	// newestAt is the event of the last access by newest.
+	// newestAt is the event of the last access with the grant in the field newest.
 	newestAt int
-	// newestExclusive is the newest writer's grant with an accepted access, or nil.
+	// newestExclusive is the newest exclusive grant with an accepted access, or nil.
 	newestExclusive *index.Grant
-	// newestExclusiveAt is the event of the last access by newestExclusive.
+	// newestExclusiveAt is the event of the last access with the grant in the field newestExclusive.
 	newestExclusiveAt int
 }
 
@@ -43,17 +44,17 @@ func (x *checker) fencedEffect(p *history.Params) verdict.Property {
 }
 
 // unfencedEffect checks the accesses to the resources that ignore tokens. Its result never affects
-// the verdict, because no lease can keep a paused holder away from such a resource.
+// the overall verdict, because no lease can keep a paused holder away from such a resource.
 func (x *checker) unfencedEffect(p *history.Params) verdict.Property {
 	return x.protectedEffect(false, p.Promises.Tokens)
 }
 
-// protectedEffect replays the accesses to the fenced resources if fenced is set, and otherwise the
-// accesses to the unfenced resources. tokens says whether the lock promises fencing tokens. There
-// are two kinds of violation:
+// protectedEffect replays the accesses to the fenced resources if its first argument is true, and
+// otherwise the accesses to the unfenced resources. The argument tokens says whether the lock
+// promises fencing tokens. There are two kinds of violation:
 //
-//   - A stale access is one that the resource accepted after an access with a newer grant, unless
-//     both grants are readers.
+//   - An access is stale if the resource accepted it after another access that was made with a
+//     newer grant. It is not stale if both grants are shared.
 //   - A lost update is a write that is not based on the current value. A client that writes v has
 //     read v-1, so if the counter is no longer v-1, the writes in between are lost.
 func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
@@ -112,9 +113,8 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 	return p
 }
 
-// checkOrder checks event i, an access to r that was accepted from the holder of g. If the access
-// is stale, checkOrder records a violation and returns true. It also updates the newest grants of
-// r.
+// checkOrder checks event i, in which r accepted an access by the holder of g. If the access is
+// stale, checkOrder records a violation and returns true. It also updates the newest grants of r.
 func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (stale bool) {
 	e := &x.Events[i]
 	// rival is the newest grant that has accessed the resource and cannot share the lock with g.
@@ -140,9 +140,9 @@ func (x *checker) checkOrder(r *resource, g *index.Grant, i int, tokens bool) (s
 	return stale
 }
 
-// newerThan reports whether g is a later grant than other. It compares their tokens if the lock
-// promises tokens and both grants have one. Otherwise it compares their IDs, which number the
-// grants in the order in which they were made.
+// newerThan reports whether g is a later grant than the other grant. It compares their tokens if
+// the lock promises tokens and both grants have one. Otherwise it compares their IDs, which number
+// the grants in the order in which they were made.
 func newerThan(g, other *index.Grant, tokens bool) bool {
 	if tokens && g.Token != 0 && other.Token != 0 {
 		return g.Token > other.Token

@@ -1,7 +1,7 @@
 package promises
 
-// This file checks the property recovery. It also has checkOverlap and worse, which the check of
-// lock-linearizability uses too.
+// This file checks the property recovery. It also has the functions checkOverlap and worse, which
+// the check of lock-linearizability uses too.
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ import (
 
 // recovery checks that mutual exclusion holds again within the promised time Recovery after an
 // incident. An incident is a loss of acknowledged writes by the store, or tampering with the lock's
-// record. No lock can prevent a second holder right after an incident, but from the deadline until
-// the next incident, holds must not overlap:
+// record. No lock can prevent a second holder right after an incident, but once the time Recovery
+// has passed, holds must not overlap until the next incident:
 //
 //	            incident
 //	               |<-- Recovery -->|
@@ -48,8 +48,9 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 			result = worse(result, found)
 			continue
 		}
-		// Name the last incident before the overlap. In a probe, l.Tampered lists every server
-		// fault and not only changes from outside, so the general wording is kept.
+		// Name the last incident before the overlap. In a probe, l.Tampered also lists the faults in
+		// which the server broke its guarantees, such as a lost write. So the message of a probe never
+		// claims that the record was changed from outside.
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at := incidents[next-1]
 		what := "the store lost writes"
@@ -64,7 +65,7 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 }
 
 // worse returns the result with the worse verdict. Of two results with the same verdict, it returns
-// the one with the earlier time At, or a if the times are equal too.
+// the result whose field At is earlier, or the first argument if the times are equal too.
 func worse(a, b verdict.Property) verdict.Property {
 	if verdictops.Worst(a.Verdict, b.Verdict) != a.Verdict || a.Verdict == b.Verdict && b.At < a.At {
 		return b
@@ -76,7 +77,8 @@ func worse(a, b verdict.Property) verdict.Property {
 // threadsShare is set, the holds of one client can share a permit. It tallies, as cases, the
 // acquires that were in progress while the holds left no permit free.
 //
-// checkOverlap sorts holds in place. A result of OK has no detail, which the caller must add.
+// checkOverlap sorts the holds in place. If the result is OK, its Detail is empty, and the caller
+// must fill it in.
 func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare bool) verdict.Property {
 	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	m := model.Lock{Permits: x.pass.Permits(), ThreadsShare: threadsShare}
@@ -92,8 +94,8 @@ func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare 
 	return verdictops.PropertyOf(x.pass.Overlap(conflict))
 }
 
-// undecided returns the result Unknown for l, after the search for a legal order of its holds has
-// ended with err: the search took too many steps, or was canceled.
+// undecided returns the result Unknown for l. It is used when the search for a legal order of the
+// holds has ended with an error, because the search took too long or was canceled.
 func undecided(l *index.Lock, err error) verdict.Property {
 	return verdict.Property{Verdict: verdict.Unknown, Lock: l.Name, Detail: fmt.Sprintf("%s: undecided: %v", l.Name, err)}
 }
@@ -112,9 +114,9 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 }
 
 // recovered returns the parts of the holds in which the lock must have recovered. Each part lies
-// between the deadline after an incident and the next incident. The deadline is limit after the
-// incident, and later for a holder that was paused. A hold that has a part between an incident and
-// its deadline is tallied as exempt.
+// between the deadline after an incident and the next incident. The deadline is the time of the
+// incident plus the given limit, and is later for a holder that was paused. A hold that has a part
+// between an incident and its deadline is tallied as exempt.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
 		from := h.From

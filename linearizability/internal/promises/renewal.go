@@ -14,7 +14,7 @@ import (
 )
 
 // renewalOff checks that the lock does not renew a lease that was acquired with automatic renewal
-// turned off. A program that relies on such a lease to expire would otherwise wait forever. The
+// turned off. Otherwise a client that counts on such a lease to expire would wait forever. The
 // holder may still renew the lease by calls of its own.
 func (x *checker) renewalOff(p *history.Params) verdict.Property {
 	if !p.Promises.RenewalOff {
@@ -27,8 +27,8 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		}
 	}
 	if checked == 0 || checked == len(x.Grants) {
-		// If no grant has AutoRenew set, whatever recorded the history may never set that field,
-		// and every automatic renewal would look like a violation.
+		// The check needs grants of both kinds. If no grant has AutoRenew set, the recorder of the
+		// history may not support that field. Every automatic renewal would then look like a violation.
 		x.tally[index.ExemptNotMeasured] = checked
 		return notApplicable("needs leases both with and without automatic renewal")
 	}
@@ -47,10 +47,10 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 	return x.result(first, "%s without renewal, none renewed by the lock", humanize.Counted(checked, "lease"))
 }
 
-// renewalInterval checks that, while a holder considers an automatically renewed lease valid, the
-// lock never goes for longer than RenewEvery without a renewal in flight. It does not matter
-// whether the renewals succeed. Time in which the client is paused or the host stalls does not
-// count.
+// renewalInterval checks the gaps between the renewals of an automatically renewed lease. While the
+// holder considers the lease valid, no more than RenewEvery may pass without a renewal in flight.
+// It does not matter whether the renewals succeed. Time in which the client is paused or the host
+// stalls does not count.
 //
 //	hold      |==========================================| expires
 //	renewals       |--|     |--|
@@ -65,7 +65,7 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 			continue
 		}
 		held = true
-		// idle is the time since which no renewal has been in flight.
+		// The variable idle is the time since which no renewal has been in flight.
 		idle := h.From
 		for _, k := range h.Grant.CallsOf(history.OpRenew) {
 			x.checkGap(h, idle, k.Began, p.Promises.RenewEvery)
@@ -79,9 +79,10 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 	return x.result(worst, "no lease went without a renewal for more than %s", index.Text(p.Promises.RenewEvery))
 }
 
-// checkGap checks one gap between renewals of the hold h against the limit every. The gap begins at
-// the time from. It ends with the event next, which is the invoke of the next renewal, or with the
-// end of the hold if that comes first. next is -1 if no renewal follows.
+// checkGap checks that one gap between renewals of the hold h is not too long. The argument every
+// is the limit, and the argument from is the start of the gap. The argument next is the event that
+// invokes the next renewal, or -1 if no renewal follows. The gap ends with that event, or with the
+// hold if the hold ends first.
 func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every time.Duration) {
 	to := x.TimeOrEnd(next)
 	end := "next renewed at" // how the message introduces the end of the gap
@@ -105,10 +106,11 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 // leaseRenewed checks that an automatically renewed lease neither expires nor is lost if its holder
 // could have reached the store during the last ttl of the hold.
 //
-// Whether the holder could have is decided from the description of the network, Params.RoundTrips
-// and Params.Outages, and not from the holder's requests. So a lock cannot excuse itself by sending
-// no requests, or by not waiting for the replies. An outage is an interval in which a client's
-// requests may fail or be slow. Several outages count as one, from the first to the last:
+// Params.RoundTrips and Params.Outages, which describe the network, decide whether the holder could
+// have reached the store. The holder's own requests are not considered. So a lock cannot excuse
+// itself by sending no requests, or by not waiting for the replies. An outage is an interval in
+// which a client's requests may fail or be slow. Several outages count as one, from the first to
+// the last:
 //
 //	  |<------------ ttl ------------>|
 //	==|=====[outage]==[outage]========| expires    wrong, unless the span is too long
@@ -126,10 +128,11 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			to := min(g.LastHold().To, x.End)
 			lost := g.LastHold().EndOp == history.OpExpire || g.LastHold().EndOp == history.OpLost
 			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
-				continue // the lock does not renew this lease, or may never have had to
+				continue // the lock does not renew this lease, or the hold was too short to need it
 			}
-			// A hold that outlasted one ttl is a case even if it was not lost. The lock was
-			// contended if busy has an interval other than that of g itself.
+			// A hold that outlasted one ttl is a case even if it was not lost. The lock was contended if
+			// more than one of its busy times overlaps the final ttl, because one of them belongs to g
+			// itself.
 			from := to - (p.TTL + p.MaxDrift())
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
@@ -144,10 +147,10 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 // outage counts as that much longer, because the client does not retry until then.
 const tripsToNotice = 2
 
-// renewalExemption returns why the holder of g may have been unable to renew its lease during last,
-// the final ttl of its hold. It returns NotExempt if the network was within what the lock promises
-// to cope with (see history.Resilience). contended says whether another acquire or grant of the
-// lock overlapped that period.
+// renewalExemption returns why the holder of g may have been unable to renew its lease. The
+// argument last is the final ttl of the hold. It returns NotExempt if the network was within what
+// the lock promises to cope with (see history.Resilience). The argument contended says whether
+// another acquire or grant of the lock overlapped that period.
 func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, contended bool) index.Exemption {
 	switch {
 	case g.Client >= len(p.RoundTrips):
@@ -163,7 +166,8 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 		limit = max(limit, p.Promises.MaxQuietRoundTrip)
 	}
 	// The round trip and the outage share one budget. For example, a round trip of half the limit
-	// leaves half of MaxOutage for an outage. used is the round trip's share of the budget.
+	// leaves half of MaxOutage for an outage. The variable used is the round trip's share of the
+	// budget.
 	used := float64(p.RoundTrips[g.Client]) / float64(limit)
 	switch {
 	case used > 1:
@@ -175,8 +179,8 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 }
 
 // outageSpan returns the time from the start of the client's first outage to the end of its last
-// outage, counting only what lies in the period within. cut reports whether the client had any
-// outage in that period. If not, span has no meaning.
+// outage, counting only what lies in the given period. The result cut reports whether the client
+// had any outage in that period. If not, span has no meaning.
 func outageSpan(outages []history.Interval, client int, within index.Span) (span time.Duration, cut bool) {
 	first, last := within.To, within.From
 	for _, o := range outages {
@@ -190,7 +194,7 @@ func outageSpan(outages []history.Interval, client int, within index.Span) (span
 }
 
 // unrenewed records the violation that the holder of g lost its lease although it could have
-// renewed it. last is the final ttl of the hold.
+// renewed it. The argument last is the final ttl of the hold.
 func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Span) {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.Client, last); cut {

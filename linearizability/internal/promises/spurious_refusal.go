@@ -31,8 +31,8 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 		busy := x.busyTimes(l, p)
 		for _, g := range l.Grants {
 			if busy.Overlapping(g.Acquire.From, g.Acquire.To) == 1 {
-				// The only busy interval is that of g itself. So a lock that was certainly free was
-				// granted, which is a case that the lock has passed.
+				// No other acquire or grant overlaps the acquire of g. So the lock was certainly free, and
+				// it was rightly granted. That counts as a judged case.
 				x.tally.Count(index.NotExempt)
 			}
 		}
@@ -65,10 +65,11 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 	return index.NotExempt
 }
 
-// mayBeReserved reports whether l may have been reserved for a waiter during an acquire, which was
-// invoked with the event call and returned at the time ret. That is so if the lock declares
-// Reserves, and another acquire may have been in the queue of waiters then. Such a lock may refuse
-// an acquire, without naming a holder, although nobody holds the lock.
+// mayBeReserved reports whether l may have been reserved for a waiter during an acquire. The
+// argument call is the event that invoked the acquire, and ret is when the acquire returned. A
+// reservation is possible if the lock declares Reserves, and another acquire may have been in the
+// queue of waiters then. Such a lock may refuse an acquire, without naming a holder, although
+// nobody holds the lock.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
@@ -84,12 +85,12 @@ func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *h
 // invoke of the acquire.
 func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet {
 	w := new(index.IntervalSet)
-	// gone(t) is the time by which whoever had the lock at the time t has certainly lost it,
-	// because a writer that asked after t has been granted the lock.
+	// gone(t) is the time by which whoever had the lock at the time t has certainly lost it, because
+	// a writer that sent its acquire after t has been granted the lock.
 	gone := x.WritersAfter(l, false)
 	for _, g := range l.Grants {
-		// A grant may last until a later writer is granted the lock, unless its release proves that
-		// it ended before. The release proves nothing if the client may have acquired the same
+		// A grant may last until a later writer is granted the lock, unless its release proves that the
+		// grant ended earlier. The release proves nothing if the client may have acquired the same
 		// lease again.
 		to := gone(g.Acquire.To)
 		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(&p.Promises) >= history.ReleaseProvesGone {
@@ -104,8 +105,8 @@ func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet
 		case !t.InDoubt():
 			w.Add(t.From, t.To)
 		default:
-			// An acquire in doubt may have taken the lock. It may keep the lock until a later
-			// writer is granted it, or until its client has undone its writes.
+			// An acquire in doubt may have taken the lock. The lock may then stay taken until a later
+			// writer gets it, or until the client has undone the writes of the acquire.
 			to := min(gone(t.AppliedBy()), x.withdrawnBy(t, p, disturbances))
 			w.Add(t.From, max(to, t.Finished))
 		}

@@ -44,13 +44,13 @@ func (x *checker) callReturns(p *history.Params) verdict.Property {
 		humanize.Counted(x.tally[index.NotExempt], "call"), index.Text(p.Promises.CallLimit))
 }
 
-// limitOf returns the time limit of the call k, and the time from which the limit counts. limit is
-// 0 if k may take any time.
+// limitOf returns the time limit of the call k, and the time from which the limit counts. The limit
+// is 0 if k may take any time.
 func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []history.Interval) (from, limit time.Duration) {
 	switch {
 	case k.Op == history.OpRenew && !k.Returned() && x.ByGrant[k.Grant].Release.Began >= 0:
-		// A renewal without a result is no violation if its lease was released, because nobody
-		// needs the result any more.
+		// A renewal without a result is not a violation if its lease was released, because nobody needs
+		// the result any more.
 	case k.Op == history.OpRelease, k.Op == history.OpRenew, k.Op == history.OpClose:
 		return k.From, p.Promises.CallLimit
 	case k.Op != history.OpAcquire:
@@ -76,8 +76,8 @@ func tryLimit(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
-// lateCall records the violation that the call k had not returned by its deadline, due. from and
-// limit are the results of limitOf.
+// lateCall records the violation that the call k had not returned by its deadline, the argument
+// due. The arguments from and limit are the results of limitOf.
 func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	until := k.Finished
 	events := []int{k.Began, k.Ended}
@@ -107,7 +107,7 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 
 // acquirePersists checks that a blocking acquire keeps trying until it is granted or its caller
 // gives up, even if requests fail or replies are lost. The acquire may fail only if the store
-// returned an error that is not worth retrying, such as "permission denied", or the record was
+// returned an error that is not worth retrying, such as "permission denied", or if the record was
 // damaged.
 func (x *checker) acquirePersists(p *history.Params) verdict.Property {
 	if !p.Promises.KeepsTrying {

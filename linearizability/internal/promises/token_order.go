@@ -19,8 +19,8 @@ import (
 //   - No writer has a token between the old and the new token of a downgrade, because the client
 //     that downgrades holds the lock throughout.
 //
-// The default invariant for mutual exclusion also compares tokens, in the order of the holds. This
-// check goes further: it covers readers, semaphores, and grants whose lease was over on arrival.
+// Package safety also compares tokens, in the order of the holds. This check goes further: it
+// covers readers, semaphores, and grants whose lease had already ended when the acquire returned.
 func (x *checker) tokenOrder(p *history.Params) verdict.Property {
 	if !p.Promises.Tokens {
 		return notApplicable("not promised: grants carry no tokens")
@@ -57,7 +57,7 @@ func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 			x.tally.Count(index.ExemptTampered)
 			continue
 		case len(before) == 0:
-			// The first grant of an epoch is no case, because there is no earlier token to compare.
+			// The first grant of an epoch is not tallied, because there is no earlier token to compare.
 		case mayBeOneLease(before[len(before)-1], g):
 			x.tally.Count(index.ExemptOwnLease)
 		default:
@@ -82,15 +82,17 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 				latest = grants[equal]
 			}
 		}
-		// twin is the position in grants[equal:] of a grant that wrongly shares g's token, or -1.
+		// The variable twin is the position in grants[equal:] of a grant that wrongly shares g's token,
+		// or -1.
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
-		// downgraded is the token that g's client had as a writer, or 0 if g is not a downgrade.
+		// The variable downgraded is the token that g's client had as a writer, or 0 if g is not a
+		// downgrade.
 		downgraded := g.Acquire.Result.OldToken
 		switch {
 		case latest != nil && g.Acquire.To < latest.Sent:
-			// latest was requested after g had returned, but has a smaller token.
+			// The grant latest was requested after g had returned, but has a smaller token.
 			x.violate(lock, latest.Acquire.To, 0, []int{g.Acquire.Ended, latest.Acquire.Began, latest.Acquire.Ended},
 				"c%d acquired %s with token %d at %s (grant %d); "+
 					"c%d requested it at %s and got token %d (grant %d), which is not greater",
@@ -113,8 +115,8 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 	}
 }
 
-// mayBeOneLease reports whether the grants a and b may be one lease, which their client acquired
-// again while it still had it. Such grants may have the same token.
+// mayBeOneLease reports whether two grants may be one lease, because their client acquired the lock
+// again while it was still the holder. Such grants may have the same token.
 func mayBeOneLease(a, b *index.Grant) bool {
 	again := a.Reacquired || b.Reacquired
 	return again && a.Client == b.Client && a.Token == b.Token
