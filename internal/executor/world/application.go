@@ -1,7 +1,7 @@
 package world
 
-// This file adapts the live world to a subject that is an application: an unmodified executable, of
-// which each client runs one copy, called a replica.
+// This file adapts the live world to a subject that is an application, that is, an unmodified
+// executable. Each client runs one copy of the executable. A copy is called a replica.
 
 import (
 	"runtime"
@@ -19,8 +19,8 @@ import (
 // A Host is the Machine on which a replica of an application runs.
 //
 // The Client on a Host is a supervisor, which starts the replica's process with Start. A crash
-// fault kills only that process. The Host and its Client go on, so the next process that the Client
-// starts connects to the same addresses.
+// fault kills only that process. The Host and its Client survive the crash. The next process that
+// the Client starts therefore connects to the same proxy addresses as the killed one.
 type Host interface {
 	Machine
 	// Start starts a process of the replica, with exactly the environment env, and calls onLine for
@@ -46,7 +46,7 @@ func (in *incarnation) Start(command, env []string, onLine func(string)) (*live.
 		env = slices.Concat(env, clockEnv)
 	}
 	// Take the mutex before the process starts. The first request of the process may fire a fault,
-	// and the fault must wait until p.process has been set.
+	// and that fault needs p.process. The mutex makes the fault wait until p.process has been set.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	process, err := in.slot.files.StartProgram(command, env, onLine)
@@ -76,10 +76,11 @@ func (in *incarnation) Direct() subject.Server {
 	}
 }
 
-// replicaTarget returns the parts of an application's client into which faults can be injected. The
-// faults that end a process send it a signal, and leave the incarnation running.
+// replicaTarget returns the parts of an application's client into which faults can be injected. A
+// fault that ends a replica only sends a signal to its process. The client's incarnation keeps
+// running.
 func (s *slot) replicaTarget() live.Client {
-	// signal returns a function that applies send to the replica's latest process, if there is one.
+	// signal returns a function that calls send with the replica's latest process, if there is one.
 	signal := func(send func(*live.Process)) func() {
 		return func() {
 			if process := s.program.ownProcess(); process != nil {
@@ -94,7 +95,8 @@ func (s *slot) replicaTarget() live.Client {
 		Terminate: signal((*live.Process).Terminate),
 		Restart:   func() {}, // the supervisor starts the next process, not the world
 	}
-	// Orphan fails only on systems other than Linux, where checkReplica refuses this fault.
+	// Orphan kills the main process but not its children. It fails only on systems other than
+	// Linux, and there checkReplica refuses the fault KillMain.
 	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() })
 	c.Crash = func() {
 		// Reading s.current needs no mutex, because the incarnation of a replica is never replaced.

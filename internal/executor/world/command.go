@@ -25,8 +25,9 @@ import (
 // (docs/reference/subject-protocol.md). command is the executable and its arguments.
 //
 // Command starts the program once to get its description, which includes its capabilities. The
-// subject starts the program again when it is first asked for its promises under some lease
-// settings, and when it is first asked whether its wall clock can be set.
+// returned subject starts the program again to answer two kinds of questions: once for its promises
+// under each new value of the lease settings, and once to find out whether its wall clock can be
+// set.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
 	first, err := describeProgram(ctx, command, defaults, nil, nil)
@@ -34,8 +35,9 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
 	// The promises depend on the lease settings, so they are fetched for each value of the
-	// settings, and cached in known. Subject.Promises cannot return an error, so the first error is
-	// kept in failed, and Program.DescribeErr reports it. mu guards both variables.
+	// settings, and cached in the map known. Subject.Promises cannot return an error, so the first
+	// error is kept in the variable failed, and Program.DescribeErr reports it. mu guards the map
+	// and that variable.
 	var mu sync.Mutex
 	var failed error
 	known := map[subject.Settings]history.Promises{}
@@ -70,8 +72,8 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 // applies even if the host starves the program of CPU time throughout.
 const describeTimeout = 2 * time.Minute
 
-// An inspectedProcess is a program.Transport that calls a function just before it closes its
-// process, so that the function can examine the process while it is still running.
+// An inspectedProcess is a program.Transport with a hook. Its method Close first calls the hook,
+// which can examine the process while the process is still running.
 type inspectedProcess struct {
 	*stall.Process
 	// inspect is called with the ID of the process. It may be nil.
@@ -87,8 +89,8 @@ func (p inspectedProcess) Close() {
 }
 
 // describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
-// exit. env has additional environment variables. If inspect is not nil, it is called with the ID
-// of the process before the program is told to exit.
+// exit. env has additional environment variables. If the function inspect is not nil, it is called
+// with the ID of the process before the program is told to exit.
 func describeProgram(
 	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(pid int),
 ) (program.Description, error) {
@@ -109,8 +111,8 @@ func describeProgram(
 // error that says why not. To find out, it starts the program once with an offset clock.
 //
 // If the program's description includes a reading of its wall clock, that reading must show the
-// offset. If there is no reading, verifyClock relies on inspecting the program's processes with
-// faketime.Clock.Reaches.
+// offset. If there is no reading, verifyClock instead checks with faketime.Clock.Reaches that all
+// of the program's processes use libfaketime.
 func verifyClock(ctx context.Context, command []string, s subject.Settings) (err error) {
 	clock, err := faketime.New()
 	if err != nil {

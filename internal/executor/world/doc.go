@@ -1,7 +1,7 @@
 // Package world provides the two environments in which a run can happen: the simulator ([Sim]), and
 // a real server with a proxy in front of it for each client ([Live]). A world gives each client a
-// [Machine] to run on, starts the client again after a crash, and injects faults. It does not know
-// what the clients do; package executor and the workloads decide that.
+// [Machine] to run on, starts the client again after a crash, and injects faults. A world does not
+// know what the clients do; package executor and the workloads decide that.
 //
 // Begin with [World] and [Machine] in world.go. The simulated world is in sim.go. The other files
 // make up the live world, starting with server.go and live.go, or construct subjects ([Command] and
@@ -9,31 +9,33 @@
 //
 // # Terms
 //
-// Clients are numbered from 0, and are named c0, c1 and so on. In a probe, client 0 is the victim:
-// the only client into which faults are injected.
+// Clients are numbered from 0, and are named c0, c1 and so on. In a probe, client 0 is the victim,
+// which is the only client that the probe's faults hit.
 //
 // True time is the time since the creation of the world, on a clock that no fault affects. Local
-// time is a reading of a client's own clock, which has another origin and may run fast or slow.
+// time is a reading of a client's own clock, which does not start at 0 with the world, and may run
+// fast or slow.
 //
 // A subject, the lock under test, takes one of four forms:
 //
 //   - A lock that uses a Store is Go code that reaches its backend only through the lock.Store that
 //     the world gives it. Only this form can run in the simulator.
-//   - A library is Go code in this process that opens its own connections to the server.
+//   - An in-process library is Go code that runs in this process, and opens its own connections to
+//     the server.
 //   - A program is an adapter in a child process, to which the executor sends calls in the subject
 //     protocol (docs/reference/subject-protocol.md).
 //   - An application is an unmodified executable that takes a lock by itself. Each client runs one
-//     copy of it, which is called a replica.
+//     copy of the executable. A copy is called a replica.
 //
-// Libraries, programs and applications are external subjects; see [External].
+// In-process libraries, programs and applications are external subjects; see [External].
 //
 // # Clients of the live world
 //
-// A slot holds the parts of a client that survive a crash, such as its clock and its proxies. An
+// A slot keeps the parts of a client that survive a crash, such as its clock and its proxies. An
 // incarnation is one life of the client, from a start to the next crash, and is the client's
 // [Machine].
 //
-// An incarnation of a program normally has a child process to itself. If the program can host many
-// clients, the incarnation may instead have a seat in a process that several worlds share; see
-// pool.go.
+// An incarnation of a program normally has a child process to itself. Some programs can serve many
+// clients from one process. An incarnation of such a program may instead have a place, called a
+// seat, in a process that several worlds share; see pool.go.
 package world

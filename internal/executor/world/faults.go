@@ -1,7 +1,7 @@
 package world
 
-// This file works out which faults can be injected into a subject on a real backend, before the
-// backend is opened.
+// This file works out which faults can be injected into a subject on a real backend. It does so
+// without opening the backend.
 
 import (
 	"cmp"
@@ -17,11 +17,13 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// LiveKinds parses faults, a value of the flag --faults, for a subject on the real backend k.
+// LiveKinds parses a value of the flag --faults, for a run of the subject on the real backend k. It
+// returns the kinds of faults that the run is to inject.
 //
-// The word "all" and the name of a group of faults select only the kinds that can be injected
-// there. omitted lists the other kinds that those words stand for, so that a report can say what
-// was not tested. A kind that faults names explicitly is always in kinds.
+// In the flag, the word "all" or the name of a group stands for several kinds. Of those, LiveKinds
+// selects only the kinds that can be injected in this run. It returns the rest as the result
+// omitted, so that a report can say what was not tested. A kind that the flag names explicitly is
+// always selected.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	lacks, err := Lacks(k, subject)
 	if err != nil {
@@ -39,17 +41,18 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
-// Lacks returns the parts that some faults need and that a run of the subject on backend k does not
-// have, such as a proxy or a server that can be restarted. The result has only what is known before
-// the backend is opened, so a fault that passes its Check may still be refused later.
+// Lacks returns what a run of the subject on backend k is missing for some faults, such as a proxy
+// or a server that can be restarted. The result has only what is known before the backend is
+// opened. A fault that the result's method Check accepts may therefore still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
-	// A backend that offers no partitions has no network, so its clients reach it directly, without
-	// a proxy.
+	// A backend that does not support the fault Partition has no network, so its clients reach it
+	// directly, without a proxy.
 	direct := !slices.Contains(listed, fault.Partition)
 	// An external subject makes its own requests, instead of calling a Store of ours.
 	own := External(subject)
-	// Without a proxy, requests can be intercepted only by tracing the subject's file calls.
+	// Without a proxy, requests can be intercepted only by tracing the subject's system calls on
+	// files.
 	unseen := direct && !traceable(subject)
 	return live.Lacks{
 		live.Proxies:        direct,
@@ -72,8 +75,9 @@ func traceable(s subjects.Subject) bool {
 }
 
 // tracesFiles reports whether this world traces the system calls that its clients make on their
-// shared directory, and treats them as requests. Tracing slows a program down. So probes always use
-// it if they can, but a benchmark or a random run uses it only if a planned fault acts on requests.
+// shared directory, and treats them as requests. Tracing slows a program down. A probe is traced
+// whenever that is possible. A benchmark or a random run is traced only if a fault of its plan acts
+// on requests.
 func (l *Live) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
 	needed := l.Scenario.Kind.IsProbe() || slices.ContainsFunc(l.Scenario.Plan, atCalls)

@@ -21,7 +21,7 @@ import (
 )
 
 // Live is the world of a real server, in real time. Run may be called many times, and the clients
-// keep running between the calls, so that a series of probes need not start them again.
+// keep running between the calls, so that a series of probes need not start the clients again.
 type Live struct {
 	Config
 	server *Server
@@ -29,9 +29,11 @@ type Live struct {
 	slots []*slot
 	// log is the log of requests. It is nil if the clients' requests cannot be observed.
 	log *wire.Log
-	// targets has the parts of the clients and of the server into which faults are injected.
+	// targets has everything into which faults can be injected: the server, and each client's
+	// proxies, clock, process and so on.
 	targets live.Targets
-	// directory is the directory that the clients share if the backend has no server, or "".
+	// directory is the directory that the clients share if the backend has no server. Otherwise it
+	// is empty.
 	directory string
 	// choices is the source of random choices. It is seeded from the scenario.
 	choices *live.SyncChooser
@@ -45,7 +47,7 @@ type Live struct {
 	// are still alive. Such a process knows the addresses of this world's proxies.
 	hosted sync.WaitGroup
 
-	// ctx is canceled by stop, which Fail and Close call.
+	// ctx is the context of the world, and stop cancels it. Fail and Close call stop.
 	ctx  context.Context
 	stop context.CancelCauseFunc
 }
@@ -53,10 +55,11 @@ type Live struct {
 // NewLive returns a world on the server. The clients do not start until Run is called. NewLive
 // fails if a fault of the scenario's plan cannot be injected.
 //
-// If shared is true, the clients run in processes that they share with the clients of other worlds
-// on this server. The subject must then be a program with protocol.CanHostMany.
+// If the argument shared is true, the clients run in processes that they share with the clients of
+// other worlds on this server. The subject must then be a program with protocol.CanHostMany.
 func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, err error) {
-	// If a program failed to report its promises, the run would check none of them.
+	// Refuse a program that failed to report its promises, because the run would silently check
+	// none of them.
 	for i := range c.Scenario.Clients {
 		if p := c.Subject.ForClient(i).Program; p != nil && p.DescribeErr != nil && p.DescribeErr() != nil {
 			return nil, p.DescribeErr()
@@ -75,7 +78,8 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.stalls = stall.New(l.started)
 	l.stalls.WatchHost()
-	// Requests can be logged at a proxy, at the Store, or as traced file calls.
+	// Keep a log if the requests can be seen somewhere: at a proxy, at the Store, or by tracing the
+	// clients' system calls on files.
 	if s.instance.Address(0) != "" || !External(c.Subject) || l.tracesFiles() {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
@@ -113,7 +117,8 @@ func (l *Live) checkPlan() (err error) {
 // of the host's monotonic clock at the creation of the world, or 0 if that clock cannot be read.
 func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool) error {
 	i := len(l.slots)
-	// A new client counts as parked and crashed, so that Run starts it like any parked client.
+	// Mark the new client as crashed and parked, that is, waiting for the next call of Run. Run
+	// then starts it in the same way as a client that ParkVictim has stopped.
 	s := &slot{run: l, index: i, faults: live.NewStoreFaults(OwnerName(i), l.choices), parked: true, down: 1}
 	l.slots = append(l.slots, s)
 	if err := l.addProxies(s); err != nil {
@@ -143,15 +148,16 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 	return nil
 }
 
-// addProxies creates the client's proxies, one for each server, and decides where the client's
-// requests are logged.
+// addProxies creates the client's proxies, one for each server of the backend, and decides where
+// the client's requests are logged.
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.server.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
-	// The proxies are told the server's protocol only if a fault can fire at many requests
-	// (Fault.Repeats). For the probe of an application, the protocol must also be one in which a
-	// proxy can duplicate a request (Protocol.Repeats). A proxy that has been told such a protocol
-	// reports an error if a connection does not follow it.
+	// Some faults, such as the duplication of a request, work only if the proxy knows the server's
+	// protocol. But a proxy that knows the protocol also reports every connection that does not
+	// follow it as an error. So the proxies are told the protocol only if a fault can fire at more
+	// than one request (Fault.Repeats). For an application, the protocol must in addition allow a
+	// proxy to duplicate a request (Protocol.Repeats).
 	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
@@ -194,9 +200,10 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
-	// Register the secrets for masking, because they may come from a file, such as a kubeconfig,
-	// that the redactor has not seen. A password that equals the user name is not masked: temporary
-	// servers use one ordinary word for both.
+	// Register the secrets so that Mask hides them. They may come from a file, such as a
+	// kubeconfig, and are then not yet known to Mask. A password that equals the user name is not
+	// registered. Temporary servers use one ordinary word for both, and Mask would hide that word
+	// in every message.
 	s.run.server.secrets.Add(s.access.Token)
 	if s.access.Password != s.access.User {
 		s.run.server.secrets.Add(s.access.Password)
@@ -219,8 +226,8 @@ func (s *slot) target() live.Client {
 		if live.CanStop {
 			c.Stop, c.Continue = s.program.stop, s.program.resume
 		}
-	// Only a lock that uses a Store reads s.clock. A library reads the clock of this process, which
-	// no fault can change.
+	// Only a lock that uses a Store reads s.clock. An in-process library reads the clock of this
+	// process, which no fault can change.
 	case !subject.RealServer:
 		c.Clock = s.clock
 	}
@@ -249,12 +256,12 @@ func (l *Live) ParkVictim() {
 	}
 }
 
-// PlaceVictim prepares client 0 for the probe with the given name and the fault f, which is the
-// zero Fault if the probe has none. It returns an error if f cannot be injected.
+// PlaceVictim prepares client 0 for the probe with the given name. f is the probe's fault, or the
+// zero Fault if the probe has none. PlaceVictim returns an error if f cannot be injected.
 //
-// If the client is parked, PlaceVictim selects the kind of process in which it will start. A fault
-// that pauses a process or sets its wall clock needs a process without other clients. If the client
-// is not parked, it stays in its current process.
+// If the client is parked (see ParkVictim), PlaceVictim selects the kind of process in which the
+// client will start. A fault that pauses a process or sets its wall clock needs a process without
+// other clients. If the client is not parked, it stays in its current process.
 func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	s := l.slots[0]
 	p := &s.program
@@ -273,8 +280,8 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	return l.check(f)
 }
 
-// check returns an error if f cannot be injected. It adds to live.Targets.Check the limits of
-// programs and applications, whose wall clock cannot always be set, for example.
+// check returns an error if f cannot be injected. It is like live.Targets.Check, but also knows the
+// limits of programs and applications. For example, their wall clock cannot always be set.
 func (l *Live) check(f fault.Fault) error {
 	if l.Subject.Program != nil && skewsWall(fault.Plan{f}, f.Target) {
 		return l.slots[f.Target].program.clockError()
@@ -328,8 +335,8 @@ func (l *Live) replicaFault() fault.Fault {
 // Requests implements World.
 func (l *Live) Requests() *wire.Log { return l.log }
 
-// TracesFiles reports whether the log of requests records the system calls that the clients make on
-// their shared directory, instead of requests to a server.
+// TracesFiles reports whether the entries in the log of requests are system calls that the clients
+// made on their shared directory. Otherwise the entries are requests to a server.
 func (l *Live) TracesFiles() bool { return l.slots[0].files != nil }
 
 // Facts implements World.
@@ -383,8 +390,8 @@ func (l *Live) Close() error {
 	l.stop(errOver)
 	l.background.wait()
 	l.stalls.Close()
-	// Kill the replicas of an application before the timeout starts, because on a busy host the
-	// killing alone may take longer than the timeout.
+	// Kill the replicas of an application before shutdownTimeout starts to count, because on a busy
+	// host the killing alone may take longer than that timeout.
 	for _, s := range l.slots {
 		if process := s.program.ownProcess(); process != nil && l.Subject.Application != nil {
 			process.Kill()
@@ -395,8 +402,9 @@ func (l *Live) Close() error {
 	var hangs, err error
 	for _, s := range l.slots {
 		hangs = errors.Join(hangs, s.shutdown(ctx))
-		// Report a connection that did not follow the server's protocol, because the faults that
-		// were aimed at its requests have missed them.
+		// Report a connection that did not follow the server's protocol. The proxy could not
+		// recognize the requests on such a connection, so faults that were aimed at requests may
+		// not have fired.
 		for _, p := range s.proxies {
 			err = cmp.Or(err, p.ProtocolError())
 		}
@@ -405,9 +413,9 @@ func (l *Live) Close() error {
 			err = errors.Join(err, s.program.closeClock())
 		}
 	}
-	// A shared process outlives this world, and may go on connecting to the proxies. They keep
-	// their ports until every such process has ended, so that the process cannot reach another
-	// listener that has been given the same port.
+	// A shared process outlives this world, and may go on connecting to the proxies. The proxies
+	// therefore keep their ports until every such process has ended. Otherwise a new listener could
+	// be given one of the ports, and would receive those connections.
 	l.server.closing.Go(func() {
 		l.hosted.Wait()
 		for _, s := range l.slots {

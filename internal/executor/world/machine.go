@@ -1,7 +1,7 @@
 package world
 
-// This file has the methods with which an incarnation, one life of a client in the live world,
-// implements Machine. The type itself is in slot.go.
+// This file implements Machine for the live world. The implementing type is incarnation, which is
+// one life of a client from a start to the next crash. The type is declared in slot.go.
 
 import (
 	"context"
@@ -45,12 +45,13 @@ func (in *incarnation) Access(ctx context.Context, f func()) error {
 	return nil
 }
 
-// ReachedAt implements Machine. It computes the time from the rates at which the client's clock has
-// run, so the result does not depend on when ReachedAt is called.
+// ReachedAt implements Machine. The client's clock remembers how fast it has run at all times.
+// ReachedAt computes the result from those rates, so a late call gives the same result as a prompt
+// one.
 func (in *incarnation) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	clock := in.slot.clock
 	if at, ok = clock.TrueAt(local); !ok {
-		// Either the clock had passed the reading before the run began, or it never reaches it.
+		// Either the clock had passed that local time before the run began, or it never gets there.
 		return 0, local <= clock.At(0)
 	}
 	return at, at <= now
@@ -62,12 +63,13 @@ func (in *incarnation) TrueAt(local time.Duration) time.Duration {
 	return at
 }
 
-// CertainUntil implements Machine. It returns last, because the state may have changed at any time
-// between the two polls.
+// CertainUntil implements Machine. It returns the time of the earlier of two successive polls of a
+// lease (see Watch), because the lease may have changed at any moment after that poll.
 func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { return last }
 
-// Open implements Machine. It creates the Locker in this process, in a shared process, or in a new
-// child process, depending on the subject and on whether the world shares processes.
+// Open implements Machine. If the subject is not a program, Open creates the Locker in this
+// process. A program gets a seat in a shared process if the world shares processes, and otherwise a
+// new child process.
 func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	described := in.slot.program.described
 	if described == nil {
@@ -89,7 +91,8 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// If the client crashed while the process was starting, killProgram has missed the process.
+	// If the client crashed while the process was starting, killProgram has run too early to see
+	// the process, so kill the process here.
 	if in.killed {
 		process.Kill()
 		return c.Locker(), nil
@@ -108,9 +111,10 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	// Client 0 alternates between two lanes, and so between two processes. A crash does not kill a
-	// shared process, and the state that the crashed incarnation leaves there must not reach the
-	// next incarnation.
+	// A lane selects the shared process; only clients with equal lanes share one. A crash does not
+	// kill a shared process, so a crashed incarnation may leave state behind in it. Client 0, which
+	// the faults of a probe crash, therefore alternates between two lanes, so that its next
+	// incarnation does not find that state.
 	p.lane.successor = !lane.successor && lane.client == 0
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)
@@ -120,7 +124,8 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	c := program.Start(env, s, p.described.Can)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// If the client crashed while it was joining, killProgram has missed the seat.
+	// If the client crashed while it was joining, killProgram has run too early to see the seat, so
+	// close the seat here.
 	if in.killed {
 		s.Close()
 		return c.Locker(), nil
@@ -134,12 +139,13 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	return c.Locker(), nil
 }
 
-// Watch implements Machine with a goroutine that polls at a short interval, and once more when the
-// lock reports the end of the lease.
+// Watch implements Machine. It starts a goroutine that calls poll at a short interval, and once
+// more when the lock reports the end of the lease.
 //
 // A late poll cannot make a correct lock fail. The time of an expiry is computed from the client's
-// clock, not taken from the poll. After a loss, the hold counts as certain only up to the previous
-// poll, which shortens the recorded hold by at most the time between two polls.
+// clock, not taken from the poll. If a poll finds the lease lost, the hold is recorded as certain
+// only up to the previous poll. The recorded hold is thus too short rather than too long, and
+// cannot show a false overlap.
 func (in *incarnation) Watch(l subject.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
 	every := min(max(in.slot.run.Scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 	if _, remote := l.(subjects.Remote); remote {

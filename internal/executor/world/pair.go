@@ -17,13 +17,14 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Pair returns a subject whose even-numbered clients run a, and whose odd-numbered clients run b.
-// The result has the name of a, and only the abilities that both subjects have; [Unshared] lists
-// the abilities that are left out.
+// Pair combines the subjects a and b. The even-numbered clients of the result run the first
+// subject, and the odd-numbered clients run the second. The result has the name of the first
+// subject. It has only the abilities that both subjects have; [Unshared] lists the abilities that
+// are left out.
 //
 // Pair returns an error if the two subjects cannot share a run, for example because only one of
-// them is a program. Differences in their contracts and promises depend on the lease settings, so
-// the ValidateSettings function of the result reports those.
+// them is a program. Pair does not compare their contracts and promises, because those depend on
+// the lease settings. The function ValidateSettings of the result compares them.
 func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 	switch {
 	case a.UsesOracle || b.UsesOracle:
@@ -71,10 +72,10 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 }
 
 // validatePair returns an error if either subject rejects the settings, or if the subjects disagree
-// on when two clients may hold the lock at once. They must have the same contract, the same number
-// of permits and the same FencedOnly promise, because a history is checked against one set of
-// rules. The stricter rules would wrongly blame one subject, and the looser rules would wrongly
-// excuse the other.
+// on when two clients may hold the lock at once. The subjects must have the same contract, the same
+// number of permits (simultaneous holders) and the same FencedOnly promise, because a history is
+// checked against one set of rules. The stricter rules would wrongly blame one subject, and the
+// looser rules would wrongly excuse the other.
 func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 	p, q := a.PromisesFor(set), b.PromisesFor(set)
 	switch {
@@ -96,8 +97,9 @@ func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 }
 
 // commonPromises returns the promises against which a run of two locks is checked. If p and q
-// differ at all, only the basic safety promises remain. The other promises cannot be combined one
-// by one, because some of them weaken or extend others.
+// differ at all, only the basic safety promises remain. These are the number of holders,
+// FencedOnly, Tokens and ShortestLease. The remaining promises cannot be combined one by one,
+// because the meaning of one may depend on another.
 func commonPromises(p, q history.Promises) history.Promises {
 	if p == q {
 		return p
@@ -110,9 +112,9 @@ func commonPromises(p, q history.Promises) history.Promises {
 	}
 }
 
-// commonProgram returns a Program with the capabilities that both a and b have. Its wall clock can
-// be offset only if the clocks of both can. It has no Command, because each client starts the
-// program of its own member of the pair.
+// commonProgram returns a Program with the capabilities that both a and b have. The result supports
+// an offset of the wall clock only if both programs do. The result has no Command, because each
+// client starts the program of its own member of the pair.
 func commonProgram(a, b *subjects.Program) *subjects.Program {
 	return &subjects.Program{
 		Can: slices.DeleteFunc(slices.Clone(a.Can), func(c protocol.Capability) bool { return !slices.Contains(b.Can, c) }),
@@ -122,9 +124,9 @@ func commonProgram(a, b *subjects.Program) *subjects.Program {
 	}
 }
 
-// Unshared returns a line of text for each ability or set of promises that one member of a [Pair]
-// has but that a run of the pair does not test, because the other member differs. If s is not a
-// pair, Unshared returns nil.
+// Unshared describes what a run of the [Pair] s leaves untested because its two members differ. It
+// returns a line of text for each such ability of a member, and a line for each member whose
+// promises are not all checked. If s is not a pair, Unshared returns nil.
 func Unshared(s subjects.Subject, set subject.Settings) (lines []string) {
 	for _, m := range s.Members {
 		add := func(differs bool, what string) {

@@ -24,16 +24,17 @@ type pool struct {
 }
 
 // A lane determines which clients may share a process: only clients with equal lanes do. Clients
-// that compete for one lock are always in different lanes, because a library may keep state for a
-// whole process, and would then not behave as it does on separate hosts.
+// that compete for one lock are always in different lanes. The reason is that a lock's code may
+// keep state for a whole process, so two clients in one process would not behave as they do on
+// separate hosts.
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// successor is set for the incarnation of client 0 that follows a crash, so that it does not
-	// run in the process in which its predecessor has left state behind.
+	// successor flips each time that client 0 starts again after a crash. The new incarnation thus
+	// avoids the process in which the crashed incarnation may have left state behind.
 	successor bool
-	// alone is set if a fault will pause the process or set its wall clock, which would affect
-	// every client in it. A process of such a lane hosts only one client at a time.
+	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
+	// affect every client in the process, so the process hosts only one client at a time.
 	alone bool
 	// fakeClock is set if the process needs a wall clock that can be set.
 	fakeClock bool
@@ -60,7 +61,7 @@ type sharedProcess struct {
 	seats int
 	// served has the name of the probe of every client that the process has hosted so far.
 	served []string
-	// runs has the worlds to which those clients belonged.
+	// runs has every world that has had a client in the process.
 	runs []*Live
 }
 
@@ -99,7 +100,7 @@ func (s *seat) Close() {
 	}
 }
 
-// join gives a client of the world l a seat in a process of the lane want. It starts a process if
+// join gives a client of the world l a seat in a process of the given lane. It starts a process if
 // no suitable one is running.
 func (p *pool) join(l *Live, want lane) (*seat, error) {
 	probe := want.probe
@@ -126,7 +127,8 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 		l.hosted.Add(1)
 		h.runs = append(h.runs, l)
 	}
-	// Retire the process if it has reached a limit. It still serves the clients that it has.
+	// Retire the process if it has reached a limit. A retired process still serves the clients that
+	// it has.
 	if n := len(h.served); n >= maxServed || n%memoryEvery == 0 && h.Memory() > maxProcessMemory {
 		p.hosts = slices.Delete(p.hosts, i, i+1)
 	}
@@ -177,8 +179,9 @@ func (h *sharedProcess) closeClock() {
 	}
 }
 
-// retire removes from p.hosts the processes for which selected returns true, so that they get no
-// more clients, and kills those that have no clients now. p.mu must be held.
+// retire removes from p.hosts each process for which the function selected returns true, so that
+// the process gets no more clients. If the process has no clients now, retire also kills it. p.mu
+// must be held.
 func (p *pool) retire(selected func(*sharedProcess) bool) {
 	p.hosts = slices.DeleteFunc(p.hosts, func(h *sharedProcess) bool {
 		if !selected(h) {

@@ -27,7 +27,7 @@ type programState struct {
 	described *subjects.Program
 	// fakeClock is set, before the process starts, if a fault may offset the client's wall clock.
 	// The process then runs under libfaketime, unless the program can offset its clock by itself.
-	// Other clients run without libfaketime.
+	// If fakeClock is not set, the process runs without libfaketime.
 	fakeClock bool
 	// lane selects the shared process in which the client's next incarnation runs; see pool.go. It
 	// has no effect if the client does not share a process.
@@ -38,7 +38,7 @@ type programState struct {
 	// process is the client's latest process, which may have exited. It is nil before the first
 	// process starts.
 	process *live.Process
-	// client sends the messages of the subject protocol to that process. It is nil for an
+	// client sends the messages of the subject protocol to the latest process. It is nil for an
 	// application.
 	client *program.Client
 	// earlier names the probes that the process served before the current probe.
@@ -53,7 +53,7 @@ type programState struct {
 	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
 	// under libfaketime.
 	wall *faketime.Clock
-	// wallErr is the first error from setting wall. closeClock reports it.
+	// wallErr is the first error from setting the libfaketime clock. closeClock reports it.
 	wallErr error
 }
 
@@ -97,8 +97,8 @@ func (p *programState) resume() {
 }
 
 // clockError returns nil if AddOffset is known to change the wall clock of the client's program.
-// Otherwise it returns an error that gives the reason and the remedy, and that wraps
-// errors.ErrUnsupported. The first call for a subject may start the program once more to find out.
+// Otherwise the error gives the reason and the remedy, and wraps errors.ErrUnsupported. The first
+// call for a subject may start the program once more to find out.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
@@ -153,8 +153,8 @@ func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM
 // AddOffset implements live.ClockFaults.
 func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
 
-// addSkew adds by to the client's clock skew, and passes the sum on to libfaketime and to the
-// program. A program that cannot set its own clock is not sent the sum.
+// addSkew adds its argument to the client's clock skew, and passes the sum on to libfaketime and to
+// the program. A program that cannot set its own clock is not sent the sum.
 func (p *programState) addSkew(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,10 +20,11 @@ import (
 type Server struct {
 	kind     backend.Kind
 	instance backend.Instance
-	// namespace names the bucket, table or directory that holds the data of all these worlds.
+	// namespace names the bucket, table or directory that contains the data of all worlds on this
+	// Server.
 	namespace string
-	// secrets masks passwords and tokens in messages from the server, from its client library and
-	// from the subject.
+	// secrets masks passwords and tokens in messages from the server, from the server's client
+	// library and from the subject.
 	secrets *redact.Redactor
 	// pool has the child processes that the clients of several worlds share.
 	pool pool
@@ -35,9 +36,9 @@ type Server struct {
 // because its server did not start in time.
 var ErrOpen = errors.New("cannot open backend")
 
-// OpenServer opens the backend that the scenario names, with a new namespace for the data. The name
-// is looked up in kinds with backend.Find. OpenServer returns an error if the subject cannot run on
-// that backend. Otherwise the caller must call Close.
+// OpenServer opens the backend that the scenario names, with a new namespace for the data. It
+// passes the backend's name and the argument kinds to backend.Find. OpenServer returns an error if
+// the subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
 func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
 	switch {
@@ -56,7 +57,8 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	// A server whose clock can be set runs more slowly, so ask for one only if it may be needed.
 	// Only probes set the server's clock, and a lock that uses a Store never depends on that clock.
 	o.ClockFaults = s.Kind.IsProbe() && subject.RealServer
-	// Each probe of an application has a server of its own, so the fault of this probe decides.
+	// Each probe of an application has a server of its own, which needs a settable clock only if
+	// the probe's fault sets that clock.
 	if subject.Application != nil {
 		o.ClockFaults = s.Probe.Fault.Effect == fault.StoreClock
 	}
@@ -75,7 +77,8 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 	return server, nil
 }
 
-// MaskError returns err with the secrets of this process and of the server hidden in its message.
+// MaskError returns an error like err whose message hides the secrets of this process and of the
+// server.
 func (s *Server) MaskError(err error) error { return s.secrets.Error(err) }
 
 // Close kills the shared processes and closes the backend. All worlds on the server must have been
@@ -96,11 +99,12 @@ func errNeedsStore(s scenario.Scenario) error {
 		s.Subject, s.Backend)
 }
 
-// rawStore returns store as a subject.RawStore, which adds unconditional writes to lock.Store.
-// store is nil if the backend has no Store.
+// rawStore converts its argument store to a subject.RawStore, which adds unconditional writes to
+// lock.Store. The argument is nil if the backend has no Store.
 //
 // rawStore returns an error if the subject needs a kind of write that the store lacks. If the store
-// lacks unconditional writes and the subject does not need them, they fail when they are called.
+// lacks unconditional writes and the subject does not need them, rawStore succeeds, and an
+// unconditional write to the result fails.
 func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (subject.RawStore, error) {
 	if store == nil {
 		if !tested.RealServer {

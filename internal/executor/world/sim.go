@@ -20,11 +20,12 @@ import (
 type Sim struct {
 	*sim.World
 	config Config
-	// log is the log of requests. It is nil with LogNothing.
+	// log is the log of requests. It is nil if config.Log is LogNothing.
 	log *wire.Log
-	// fail cancels the context of the main function. Run sets it.
+	// fail cancels the context of the function main that was passed to Run. It is nil before Run.
 	fail context.CancelCauseFunc
-	// facts collects the writes and the tampering as the simulator reports them.
+	// facts collects, as the simulator reports them, the clients' writes and the changes that
+	// something other than a client made to records.
 	facts Facts
 	// stuck is set if the simulator gave up on a task (a simulated goroutine) that never yielded.
 	// That task may still be running.
@@ -102,9 +103,9 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	if len(s.Plan) > 0 {
 		w.At(s.HealAt(), w.Heal)
 	}
-	// Simulate in steps, and check ctx between them. More clients and shorter leases mean more work
-	// for each simulated second, so they get shorter steps. The length of a step has no effect on
-	// the outcome of the run.
+	// Simulate one short interval at a time, and check ctx between the intervals. A run with more
+	// clients or shorter leases needs more computation for each simulated second, so it gets
+	// shorter intervals. Their length has no effect on the outcome of the run.
 	step := max(time.Millisecond, min(ctxCheckInterval, 100*s.TTL.D())/time.Duration(s.Clients))
 	for !returned {
 		// A sleeping task does not notice a context that is canceled from outside the simulation.
@@ -213,9 +214,10 @@ func (m *simMachine) Choose(stream string, n uint64) uint64 { return m.w.Choose(
 
 func (m *simMachine) Access(ctx context.Context, f func()) error { return m.RoundTrip(ctx, f) }
 
-// Watch implements Machine. It polls in two ways. An alarm of the simulator polls at the exact
-// instant at which the lease expires, even if the client is paused then. And a task of the client
-// waits until the lock reports the end of the lease, polls once, and exits.
+// Watch implements Machine. It calls poll from two places. An alarm of the simulator calls it at
+// the exact instant at which the lease expires, even if the client is paused then. In addition, a
+// task (a simulated goroutine) of the client waits until the lock reports the end of the lease,
+// calls poll once, and exits.
 func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
 	var stop func() bool // cancels the latest alarm
@@ -235,8 +237,9 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 			}
 		})
 	}
-	// Set the first alarm for now, and let the alarm ask for the expiry. If this task asked, it
-	// could be preempted and then paused before it had set the alarm.
+	// Let the first alarm fire immediately, so that the alarm calls nextExpiry. If the current task
+	// called nextExpiry, the task could be preempted and then paused before it had set the alarm.
+	// An expiry during the pause would then be noticed too late.
 	arm(m.Local())
 	rt := m.Runtime()
 	lost := l.Lost()
@@ -247,12 +250,13 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 	return Watch{Rearm: arm, Stop: func() { stop() }}
 }
 
-// ReachedAt implements Machine. It returns now as the time, which is exact for an expiry because
-// the alarm of Watch polls at the very instant at which the lease expires.
+// ReachedAt implements Machine. The time that it returns is simply the current true time. That is
+// exact for the expiry of a lease, because the alarm of Watch polls the lease at the very instant
+// at which it expires.
 func (m *simMachine) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	return now, m.Local() >= local
 }
 
-// CertainUntil implements Machine. It returns now, because the simulator polls at the instant of
-// each change.
+// CertainUntil implements Machine. It returns the time of the later poll, because Watch polls a
+// lease at the very instant at which the lease changes.
 func (m *simMachine) CertainUntil(_, now time.Duration) time.Duration { return now }

@@ -16,8 +16,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// A slot holds the state of a live client that survives crashes. The client runs as a series of
-// incarnations, at most one at a time.
+// A slot keeps the part of a live client's state that survives the client's crashes. The client
+// runs as a series of incarnations, at most one at a time.
 type slot struct {
 	// run is the world to which the client belongs.
 	run *Live
@@ -25,7 +25,7 @@ type slot struct {
 	index int
 	// clock is the client's local clock.
 	clock *live.Clock
-	// faults has the faults that act on the client's calls of its Store.
+	// faults injects faults into the calls that the client makes to its Store.
 	faults *live.StoreFaults
 	// proxies has one proxy for each server. It is empty if the backend has no network.
 	proxies []*live.Proxy
@@ -45,11 +45,12 @@ type slot struct {
 	// mu guards the following fields.
 	mu sync.Mutex
 	// down is the number of crashes that have not been followed by their restart yet. Crash faults
-	// may overlap, and the client starts again only when the last of them has ended.
+	// may overlap, and the client starts again only when the last of those faults has ended.
 	down int
 	// current is the running incarnation, or nil while the client is down.
 	current *incarnation
-	// finished has the incarnations that have ended. shutdown waits for their goroutines.
+	// finished has the incarnations that have ended. The method shutdown waits for their
+	// goroutines.
 	finished []*incarnation
 }
 
@@ -74,14 +75,14 @@ type incarnation struct {
 	// seat is the incarnation's place in a shared process, or nil if it has none.
 	seat *seat
 	// killed is set when the incarnation ends. If Open is starting a program at that moment, Open
-	// sees the flag and ends the program.
+	// sees the flag afterwards and ends the new program.
 	killed bool
 
 	// mu guards the following fields.
 	mu sync.Mutex
-	// client is what runs on the incarnation. It is nil until boot has created it.
+	// client is the code that runs on the incarnation. It is nil until boot has created it.
 	client Client
-	// ended is set when the incarnation ends. If that happens before boot, boot does nothing.
+	// ended is set when the incarnation ends. The method boot does nothing once ended is set.
 	ended bool
 }
 
@@ -124,9 +125,10 @@ func (s *slot) proxyAddress() string {
 }
 
 // openEndpoints opens an endpoint, which is a listening address, on each of the client's proxies,
-// and fills in in.server. Each incarnation has its own endpoints so that a crash can disconnect it
-// for good. The goroutines of a crashed library keep running in this process, and could otherwise
-// reconnect and keep the lock alive.
+// and stores the addresses and credentials in the incarnation's field server. Each incarnation has
+// its own endpoints so that a crash can disconnect it for good. The goroutines of a crashed
+// in-process library keep running in this process, and could otherwise reconnect and keep the lock
+// alive.
 func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	l := in.slot.run
 	// If the server uses TLS, the endpoints decrypt the traffic so that the proxies can see the
@@ -136,8 +138,8 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 		return err
 	}
 	if termination != nil {
-		// A fault at one request must not delay other requests, as it would if they shared an
-		// HTTP/2 connection.
+		// If the fault is aimed at one request, allow only HTTP/1. With HTTP/2, requests share a
+		// connection, and the fault would delay the other requests too.
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
@@ -158,15 +160,15 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	if len(in.endpoints) > 0 {
 		s.Address = s.Addresses[0]
 		s.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			// An address that belongs to no endpoint leads to the first endpoint.
+			// If the address is not that of an endpoint, connect to the first endpoint.
 			return in.endpoints[max(0, slices.Index(s.Addresses, address))].Dial(ctx, network, address)
 		}
 	}
 	return nil
 }
 
-// restart ends one crash of the client. If no other crash is still in effect, it connects and boots
-// a new incarnation. If the incarnation cannot connect, the run fails.
+// restart undoes one call of crash. If no other crash is still in effect, restart connects and
+// boots a new incarnation. If the incarnation cannot connect, the run fails.
 func (s *slot) restart() {
 	s.mu.Lock()
 	s.down--
@@ -185,9 +187,9 @@ func (s *slot) restart() {
 	}
 }
 
-// install makes in the slot's current incarnation, and reports whether it did. It refuses if the
-// client is down or already has an incarnation, which happens if the client crashed again, and
-// perhaps restarted, while in was connecting.
+// install makes the given incarnation the slot's current one, and reports whether it did. It
+// refuses if the client is down or already has an incarnation. That happens if the client crashed
+// again, and perhaps restarted, while the given incarnation was connecting.
 func (s *slot) install(in *incarnation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,11 +218,12 @@ func (in *incarnation) boot() {
 }
 
 // crash ends the current incarnation, if there is one, and keeps the client down until a matching
-// call of restart. From then on, every call that the incarnation makes fails, and nothing that it
-// does is recorded.
+// call of restart. After the crash, every call that the ended incarnation makes fails, and nothing
+// that it does is recorded.
 //
-// If only is not nil, the crash is meant for that incarnation alone. If that incarnation is no
-// longer current, crash does nothing and returns false. In all other cases it returns true.
+// If the argument only is not nil, it is the incarnation that is meant to crash. If that
+// incarnation is no longer current, crash does nothing and returns false. In all other cases crash
+// returns true.
 func (s *slot) crash(only *incarnation) bool {
 	s.mu.Lock()
 	in := s.current
@@ -241,7 +244,8 @@ func (s *slot) crash(only *incarnation) bool {
 }
 
 // end stops the incarnation: it kills the child process, cuts the connections, and makes all calls
-// of the runtime and the Store fail. If crashed is true, end first tells the Client of the crash.
+// of the runtime and the Store fail. If the argument crashed is true, end first tells the Client of
+// the crash.
 func (in *incarnation) end(crashed bool) {
 	in.mu.Lock()
 	in.ended = true
@@ -253,8 +257,8 @@ func (in *incarnation) end(crashed bool) {
 	// Kill a child process before closing the endpoints, so that its connections end as they would
 	// in a real crash without a proxy.
 	seat := in.killProgram()
-	// Cut the connections before the library learns of the end, because it could otherwise log out
-	// and free its lock, which a crashed client cannot do.
+	// Cut the connections before the subject learns that its incarnation has ended. The subject
+	// could otherwise log out and free its lock, which a crashed client cannot do.
 	for _, e := range in.endpoints {
 		e.Close()
 	}
@@ -262,14 +266,14 @@ func (in *incarnation) end(crashed bool) {
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
 	// A request that a fault has delayed must still reach the server after the crash, so the
-	// Store's connection stays open until then.
+	// Store's connection stays open until all such requests have been delivered.
 	in.store.AfterDelayed(in.disconnect)
 }
 
-// killProgram kills the incarnation's own child process, if there is one, and makes Open kill a
-// process that is just being started. A shared process is not killed. Instead killProgram returns
-// the incarnation's seat in it, which the caller must close after cutting the connections. The
-// result is nil if there is no seat.
+// killProgram kills the incarnation's own child process, if there is one. If Open is just starting
+// a process, killProgram sets a flag that makes Open kill it. A shared process is not killed.
+// Instead killProgram returns the incarnation's seat in that process. The caller must close the
+// seat after it has cut the connections. The result is nil if there is no seat.
 func (in *incarnation) killProgram() *seat {
 	p := &in.slot.program
 	p.mu.Lock()
@@ -306,8 +310,9 @@ func (s *slot) shutdown(ctx context.Context) (err error) {
 // by the end of the shutdown.
 var ErrNotStopped = errors.New("did not stop")
 
-// A taskGroup is like a sync.WaitGroup, except that Go may be called during or after wait, and then
-// does nothing. That is needed because a client may crash just as the run ends.
+// A taskGroup is like a sync.WaitGroup, except that its method Go may be called during or after its
+// method wait. Such a late call of Go does nothing. Late calls happen because a client may crash
+// just as the run ends.
 type taskGroup struct {
 	mu     sync.Mutex
 	closed bool

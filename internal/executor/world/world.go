@@ -22,18 +22,19 @@ import (
 // count from the creation of the world, and no fault of a client's clock affects them.
 type World interface {
 	// Run starts the clients that are not running, calls main, and returns when main has returned.
-	// main directs the run, and no fault affects it. It must block only through the lock.Runtime
-	// that it is given, because the simulator cannot schedule any other kind of wait. The context
-	// of main ends when ctx ends or Fail is called.
+	// The function main directs the run, and no fault affects it. It must block only through the
+	// lock.Runtime that it is given, because the simulator cannot schedule any other kind of wait.
+	// The context of main ends when ctx ends or Fail is called.
 	Run(ctx context.Context, main func(context.Context, lock.Runtime)) error
 	// Fail ends the run early, because the subject cannot be tested. The error becomes the cause of
 	// the context of main.
 	Fail(error)
 	// Now returns the current true time.
 	Now() time.Duration
-	// Inject starts the fault f now or, if f fires at a request, makes it wait for that request.
-	// The fault lasts until end is called. fired is called when the fault takes effect, and must
-	// not block. If this world cannot inject f, the error wraps errors.ErrUnsupported.
+	// Inject starts the fault f now. If f is aimed at a request, the fault starts when that request
+	// is made. The fault lasts until the caller calls the returned function end. The callback fired
+	// is called when the fault takes effect, and must not block. If this world cannot inject f, the
+	// error wraps errors.ErrUnsupported.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
 	// Requests returns the log of the clients' requests, or nil if they are not logged.
 	Requests() *wire.Log
@@ -42,7 +43,7 @@ type World interface {
 	Stalled(since time.Duration) time.Duration
 	// Server returns the name and version of the server.
 	Server() string
-	// Mask returns text with the secrets that the world knows, such as passwords, hidden.
+	// Mask returns a copy of text that hides the secrets which the world knows, such as passwords.
 	Mask(text string) string
 	// Facts returns what the world has observed of the run so far.
 	Facts() Facts
@@ -59,22 +60,23 @@ type Config struct {
 	// Boot creates the Client that runs on a Machine. It is called when a client first starts, and
 	// again after each crash. If Boot returns an error, the run fails.
 	Boot func(Machine) (Client, error)
-	// Classify returns the class of a request of an application, such as fault.LockRequests, so
-	// that a fault can be aimed at the requests of one class. It may be nil, and must not block.
+	// Classify sorts the requests of an application into classes, such as fault.LockRequests, so
+	// that a fault can be aimed at one class. Classify may be nil, and must not block.
 	Classify func(wire.Request) fault.Class
 	// Log selects what the log of requests records.
 	Log Log
 	// OnRequest, if not nil, is called whenever a request is added to the log or its entry changes,
 	// for example when the reply arrives. It must not block.
 	OnRequest func()
-	// Skewed lists the clients whose wall clock a fault may offset, in addition to the clients that
-	// have such a fault in the scenario's plan. The world must know them in advance, because a
-	// program has to be started with a wall clock that can be set.
+	// Skewed lists the clients whose wall clock may be offset by a fault that is not in the
+	// scenario's plan. The world must know these clients in advance, because a program's wall clock
+	// can be set only if the program was started in a special way.
 	Skewed []int
 }
 
 // Log selects what is logged as a request for a lock that uses a Store. It has no effect on an
-// external subject, whose requests are always logged at its proxies or as its file calls.
+// external subject. Such a subject's requests are always logged at its proxies or, if the backend
+// is a directory, by tracing its system calls on files.
 type Log int
 
 // The kinds of logs.
@@ -101,44 +103,47 @@ type Client interface {
 // A Machine is what a world provides to a client from one start until the next crash. A client that
 // restarts gets a new Machine.
 type Machine interface {
-	// Env returns the environment in which the subject runs. The fields through which the subject
-	// reports to the executor, such as Observe and Fail, are left for the caller to set.
+	// Env returns the environment in which the subject runs. The caller must still set the fields
+	// through which the subject reports to the executor, such as Observe and Fail.
 	Env() subject.Env
 	// Open creates the subject's Locker for this client. If the subject is a program, Open starts
 	// the program, which then ends with the machine.
 	Open(subject.Env) (subject.Locker, error)
-	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. stream
-	// names what is being chosen. Each stream is a separate sequence, so that one kind of choice
-	// does not depend on how many choices of another kind were made.
+	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. The
+	// argument stream names what is being chosen. Each stream is a separate sequence, so that one
+	// kind of choice does not depend on how many choices of another kind were made.
 	Choose(stream string, n uint64) uint64
 	// Access makes a round trip to the resource that the lock protects. f runs when the request
 	// arrives at the resource.
 	Access(ctx context.Context, f func()) error
-	// Watch arranges for poll to be called whenever the lease l may have expired or been lost. poll
-	// records the state of the lease, and returns false once that state can no longer change.
-	// nextExpiry returns the local time at which the lease will expire, or false if no expiry lies
-	// ahead.
+	// Watch arranges for the callback poll to be called whenever the lease l may have expired or
+	// been lost. Each such call is "a poll". The callback must record the state of the lease, and
+	// return false once that state can no longer change. The callback nextExpiry must return the
+	// local time at which the lease will expire, or false if no expiry lies ahead.
 	Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
-	// ReachedAt returns the true time, rounded down, at which the client's clock reached the
-	// reading local. ok is false if the clock had not reached that reading by the true time now.
+	// ReachedAt returns the true time, rounded down, at which the client's clock first showed the
+	// given local time. The argument now is the current true time. The result ok is false if the
+	// clock has not reached the local time yet.
 	ReachedAt(local, now time.Duration) (at time.Duration, ok bool)
 	// TrueAt converts a past reading of the client's clock, such as a timestamp that a program has
 	// reported, to true time.
 	TrueAt(local time.Duration) time.Duration
-	// CertainUntil is for a state, such as "the lease is not lost", that a poll saw at the true
-	// time last and that had changed by the next poll at the true time now. It returns the latest
-	// time at which the state certainly still held.
+	// CertainUntil dates a change of a lease, such as its loss, that happened between two
+	// successive polls (see Watch). The arguments last and now are the true times of the poll
+	// before the change and of the poll after it. The result is the latest true time at which the
+	// lease was certainly unchanged.
 	CertainUntil(last, now time.Duration) time.Duration
 	// Crash ends the machine, and starts the client again after downtime. The crash may take effect
-	// only after Crash has returned, so the caller must then block and do nothing more.
+	// only after Crash has returned. The caller must therefore block afterwards, so that it does
+	// not act for a client that should be dead.
 	Crash(downtime time.Duration)
 }
 
 // A Watch controls the polling that Machine.Watch has started for a lease. Each function is nil if
 // the world does not need it.
 type Watch struct {
-	// Rearm must be called when a lease that had expired becomes valid again. until is the new
-	// expiry, in local time.
+	// Rearm must be called when a lease that had expired becomes valid again. Its argument is the
+	// new expiry, in local time.
 	Rearm func(until time.Duration)
 	// Stop ends the polling. It is called after the lease has been released.
 	Stop func()
@@ -164,15 +169,17 @@ type Facts struct {
 	Writes []sim.Write
 	// Tampered lists the changes to records that were made by something other than a client.
 	Tampered []sim.Tamper
-	// AmbiguousWrites has the true times of the writes that may have overwritten a record which
-	// their writer never saw; see sim.World.AmbiguousWrites.
+	// AmbiguousWrites has the true times of the conditional writes that may have replaced a version
+	// of a record that the writer never saw. That can happen after the store has lost a write and
+	// reused its revision; see sim.World.AmbiguousWrites.
 	AmbiguousWrites []time.Duration
 
 	// Only the live world sets the following fields.
 
 	// Stalls lists the periods in which the host failed to run the executor or a client.
 	Stalls []history.Stall
-	// Lateness is the longest delay of a timer that was too short to count as a stall.
+	// Lateness is the longest time by which a timer fired late, among the delays that were too
+	// short to count as stalls.
 	Lateness time.Duration
 	// BytesSent has, for each client, the number of bytes that the client has sent through its
 	// proxies. It is nil if the backend has no network.
@@ -181,7 +188,7 @@ type Facts struct {
 	// protocol, or "" if there was no such line.
 	Stray string
 	// Earlier names the probes that the process of client 0 served before the current probe. State
-	// that they left in the process may explain a finding.
+	// that those probes left in the process may explain a finding.
 	Earlier []string
 }
 
@@ -203,9 +210,9 @@ func OwnerIndex(owner string) *int {
 	return nil
 }
 
-// External reports whether a subject is a library, a program or an application. An external subject
-// reaches the server by itself instead of through a Store, and the executor does not control its
-// goroutines.
+// External reports whether a subject is an in-process library, a program or an application. An
+// external subject reaches the server by itself instead of through a Store, and the executor does
+// not control its goroutines.
 func External(s subjects.Subject) bool {
 	return s.RealServer || s.Program != nil || s.Application != nil
 }
