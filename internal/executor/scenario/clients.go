@@ -17,9 +17,9 @@ type Behavior string
 // The behaviors.
 //
 // Impatient, ShortLived, CrashLooping and Busy are called hasty. A hasty client follows the
-// Workload until Scenario.HasteAt. From then on it takes such short turns that the lock's record
-// changes faster than the farthest client can read it and write it back. That tests whether a
-// distant holder can still renew its lease.
+// Workload until Scenario.HasteAt. From then on it takes very short turns. The lock's record then
+// changes in less time than the client that is farthest from the store needs to read the record and
+// write it back. That tests whether a distant holder can still renew its lease.
 const (
 	// Lingering clients hold some of their leases for so long that the leases must be renewed.
 	Lingering Behavior = "lingering"
@@ -31,8 +31,8 @@ const (
 	Solitary Behavior = "solitary"
 	// Impatient clients give up after a short wait, and at once try to acquire the lock again.
 	Impatient Behavior = "impatient"
-	// ShortLived clients behave like Impatient clients, but use a new Locker for each turn, which
-	// remembers nothing about the lock.
+	// ShortLived clients behave like Impatient clients, but use a new Locker for each turn. A new
+	// Locker remembers nothing about the lock.
 	ShortLived Behavior = "short-lived"
 	// CrashLooping clients crash after a short wait, restart, and try to acquire the lock again.
 	CrashLooping Behavior = "crash-looping"
@@ -47,8 +47,8 @@ const (
 	// maxHandshake is the upper limit for Variant.Handshake. It is more round trips than TCP, TLS
 	// and a login take together.
 	maxHandshake = 12
-	// tripsPerConnect limits how long opening a connection may take in a drawn Variant, as a
-	// multiple of the subject's promise MaxRoundTrip. It allows one such round trip each for TCP,
-	// TLS and a login.
+	// tripsPerConnect limits the time for opening a connection in a Variant that Draw generates.
+	// The limit is this multiple of the longest round trip that the subject promises to tolerate
+	// (MaxRoundTrip). It allows one such round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3
 )

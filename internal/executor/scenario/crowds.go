@@ -5,8 +5,8 @@ package scenario
 //
 // Some bugs need more clients than a run usually has, so some seeds get one of two kinds of large
 // run. In a crowd, many clients contend for the same locks. In a fleet, each client holds a lock of
-// its own, and the clients compete only for a store of finite speed, whose requests are held back
-// now and then.
+// its own, and the clients compete only for the time of a store that serves one request after
+// another. Now and then the network holds back the messages of all clients of a fleet.
 
 import (
 	"slices"
@@ -30,11 +30,12 @@ const (
 	fleet
 )
 
-// population draws the kind of run from the scenario's seed. p has the subject's promises.
+// population draws from the scenario's seed whether the run is a crowd, a fleet or neither. p has
+// the subject's promises.
 //
-// A subject gets crowds only if it promises that a holder keeps its lease whatever other clients do
-// (MaxRoundTrip). A quarter of those runs are fleets instead, if the subject also promises to cope
-// with outages (MaxOutage) and with a slow store (MaxQuietRoundTrip).
+// A run can be a crowd only if the subject promises that a holder keeps its lease whatever other
+// clients do (MaxRoundTrip). If the subject also promises to cope with outages (MaxOutage) and with
+// a slow store (MaxQuietRoundTrip), a quarter of its crowds become fleets.
 func (s Scenario) population(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
@@ -49,7 +50,7 @@ func (s Scenario) population(p history.Promises) population {
 	return crowd
 }
 
-// withCrowd returns s with the numbers of clients and locks raised to what its population needs.
+// withCrowd returns s with more clients and locks, if the run is a crowd or a fleet and needs more.
 // For a crowd or a fleet, it saves the original numbers in s.AskedFor.
 func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	// Undo what an earlier Draw did for another seed.
@@ -73,14 +74,14 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	return s
 }
 
-// drawCrowd draws the clients of a crowd. Most of them have the same distance from the store and
-// the same behavior. c0 is at least as far away as the others. Up to three clients are hasty (see
-// Behavior), because more would take too long to simulate. mayRead says whether the subject has a
-// shared mode.
+// drawCrowd draws the clients of a crowd. Most of the clients have the same distance from the store
+// and the same behavior. c0 is at least as far away as the other clients. At most three clients
+// take very short turns (see Impatient and Busy), because more would take too long to simulate.
+// mayRead says whether the subject has a shared mode.
 func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
-	// distance draws between one and eight eighths of limit.
+	// distance draws one of limit/8, 2*limit/8 and so on, up to limit.
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
 	behavior := func(of ...Behavior) Behavior { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
@@ -103,9 +104,10 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 // drawFleet returns the clients of a fleet, and draws the time that the store needs for each
 // request.
 //
-// The service time is such that the clients' renewals keep the store busy for 10 to 30 percent of
-// the time. It is reduced, if necessary, until the store can answer one request of every client
-// within p.MaxRoundTrip, because the subject promises nothing for slower round trips.
+// That service time is chosen so that the clients' renewals keep the store busy for 10 to 30
+// percent of the run. If necessary, the service time is reduced until the store can answer one
+// request of every client within p.MaxRoundTrip. The subject promises nothing for slower round
+// trips.
 func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime Duration) {
 	percent := Duration(10 + sim.NewRandom(s.Seed).Choose("fleet/load", 21))
 	var perSecond float64 // renewals per second, of all clients together
@@ -124,23 +126,24 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.World.ServiceTime.D() }
 
 // copesWithDistance reports whether the run may have clients that are far from the store. The run
-// must not be a probe, and the subject must promise to keep its leases over round trips that take
-// more than twice as long as the slowest ordinary round trip of the simulator.
+// must not be a probe. In addition, the subject's promise MaxRoundTrip must leave room for extra
+// distance: it must be more than twice the slowest round trip of a client that is near the
+// simulated store.
 func (s Scenario) copesWithDistance(p history.Promises) bool {
 	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
 }
 
 // drawClients draws the clients of a run that is neither a crowd nor a fleet, and the value for
 // Variant.Handshake. With the probability Workload.Uneven, it makes the network slow in one of
-// three ways, up to the limits that the subject promises to cope with. In each of them, c0 is the
-// holder whose lease is put at risk.
+// three ways. The slowness stays within the limits that the subject promises to cope with. All
+// three ways test whether c0 keeps its lease.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0
 	}
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("world/clients", uint64(n))) }
-	// upTo draws a distance at which a client's slowest round trip takes between half of limit and
+	// upTo draws a distance such that a client's slowest round trip takes between limit/2 and
 	// limit.
 	upTo := func(limit time.Duration) Duration {
 		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
@@ -154,9 +157,10 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 	// settings, because a client's request timeout may then be too short for so slow a store.
 	switch kind := choose(3); {
 	case kind == 0 && s.Leases == nil:
-		// A slow store with little contention: either c0 alone is far away, or all clients are.
-		// MaxQuietRoundTrip holds only while nobody else wants the lock, and the others do contend
-		// now and then. So if all are far away, they stay well below that limit.
+		// Slow round trips with little contention: either c0 alone is far away, or all clients are.
+		// The promise MaxQuietRoundTrip applies only while nobody else wants the lock, but the
+		// other clients do ask for it now and then. So if all clients are far away, their round
+		// trips take at most three quarters of the promised time.
 		slowest := max(p.MaxRoundTrip, p.MaxQuietRoundTrip)
 		own := upTo(slowest)
 		others := Duration(0)
@@ -176,9 +180,10 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 			clients[i].Distance = distance
 		}
 	default:
-		// c0 is far away, while c1 and perhaps others are near the store and hasty (see Behavior).
-		// CrashLooping is drawn less often and given only to c1, because it leaves long records
-		// that are slow to simulate.
+		// c0 is far away, while c1 and perhaps others are near the store and take very short turns.
+		// CrashLooping is drawn less often than the other behaviors, and is given only to c1. The
+		// reason is that its many crashes make the lock's record grow, and a large record is slow
+		// to simulate.
 		near := []Behavior{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {

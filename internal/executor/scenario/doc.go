@@ -8,25 +8,27 @@
 //
 // # The phases of a random run
 //
-// A scenario describes either one probe or a random run. A random run has up to three phases:
+// A scenario describes either one probe or a random run. A random run consists of up to three
+// periods. They are called phases here, but have nothing to do with the phase of an event:
 //
 //	| prologue | safety phase, with faults | liveness phase, without faults |
 //	0                                    HealAt                           Length
 //
-// Only a run on a real server has a [Prologue]. These times are true times: they count from the
-// start of the run, on a clock that no fault affects.
+// Only a run on a real server has a [Prologue]. [Scenario.HealAt] and [Scenario.Length] return true
+// times, which count from the start of the run, on a clock that no fault affects.
 //
 // # Terms
 //
 //   - Clients are numbered from 0, and are named c0, c1 and so on.
 //   - A turn is one cycle of a client: it waits ("thinks"), acquires a lock, holds it and releases
-//     it. The [Workload] gives the lengths and the probabilities of these steps.
+//     it. The [Workload] says how long these parts of a turn last, and how likely each variation
+//     is.
 //   - The plan is the list of faults that a run injects, with their times.
 //   - A [Variant] selects how the simulated store and network behave.
 //   - A [Behavior] makes one simulated client depart from the workload.
 //   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
 //     survives; see history.Promises.
 //   - To draw a value is to choose it pseudo-randomly from the seed. Each kind of choice has its
-//     own named stream of numbers, so that it does not depend on the other kinds. Renaming a
+//     own named stream of numbers, so that one kind of choice does not affect another. Renaming a
 //     stream, or changing the order of its draws, changes the run of every seed.
 package scenario

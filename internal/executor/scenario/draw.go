@@ -18,7 +18,8 @@ import (
 // subject's features, the size of the run, the clients' lease settings, the variant, the prologue,
 // and a plan with faults of the kinds in s.Kinds. It replaces whatever an earlier Draw generated.
 //
-// If ratePPM is not 0, it is the amount of every clock-rate fault, in parts per million.
+// If ratePPM is not 0, every clock-rate fault changes the rate of a clock by that amount, in parts
+// per million.
 func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Scenario, error) {
 	s.Seed = seed
 	s.ClockRatePPM = ratePPM
@@ -34,7 +35,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		}
 	}
 
-	// Draw the clients. They get different lease settings only if the subject can work with them.
+	// Draw the clients. They get different lease settings only if the subject accepts those
+	// settings and can keep its promises under them.
 	s = s.withCrowd(subject)
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
@@ -61,8 +63,9 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		ClockRatePPM:     ratePPM,
 	}
 	// On a real backend the executor may be unable to see single requests, so faults begin at fixed
-	// times. The exception is a run with a kind of fault that acts on single messages, because such
-	// a kind can be injected only where requests are visible.
+	// times. The exception is a run whose s.Kinds include a fault that acts on single messages.
+	// Such a fault can be injected only if requests are visible, so that run may aim its other
+	// faults at requests too.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
 		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
@@ -79,9 +82,9 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	return s.withPrologue(), nil
 }
 
-// Seeded reports whether Draw reproduces s exactly from its seed and from the settings that have
-// command-line flags. If so, a command line is enough to repeat the run, and no scenario file is
-// needed.
+// Seeded reports whether Draw can reproduce s exactly, given only the seed and those fields of s
+// that have command-line flags. If so, a command line is enough to repeat the run, and no scenario
+// file is needed.
 func (s Scenario) Seeded(subject subjects.Subject) bool {
 	drawn, err := Scenario{
 		Subject:          s.Subject,
@@ -112,13 +115,14 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 // scanSpreadDivisor gives Variant.ScanSpread as a fraction of the ttl: a quarter, like the longest
 // Variant.WatchLag.
 //
-// The simulator never spreads a scan over more time than its request spent on the way to the store.
-// The limit is far above a usual round trip so that the scan of a distant or delayed client can be
-// spread widely, and can miss a waiter that joins the queue in the meantime.
+// The simulator never spreads a scan over more time than the scan's request spent on the way to the
+// store. So ScanSpread matters only for a distant or delayed client, and is set far above a usual
+// round trip for its sake. The scan of such a client can then miss a waiter that joins the queue
+// during the scan.
 const scanSpreadDivisor = 4
 
-// drawVariant draws the Variant for the scenario's seed. Each property is drawn from its own
-// stream, so that adding a property does not change the others.
+// drawVariant draws the Variant for the scenario's seed. Each field is drawn from its own stream,
+// so that adding a field does not change the other fields.
 func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	r := sim.NewRandom(s.Seed)
 	v := &Variant{
@@ -153,8 +157,9 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 // prologue. It adds to the plan the fault that cuts c0 off during the prologue, if s.Kinds has a
 // suitable kind.
 //
-// A run gets no prologue if it is simulated or has only one client. It also gets none if the user
-// has asked for holds that are shorter than the default for a real server, which is half a ttl.
+// A run gets no prologue if it is simulated or has only one client. A run also gets none if
+// Workload.HoldMax is below half a ttl, which is its default on a real server. The user has then
+// asked for short holds, and the prologue has a long one.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
 	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
@@ -173,8 +178,9 @@ func (s Scenario) withPrologue() Scenario {
 	return s
 }
 
-// cutOffFault returns a fault that keeps c0 from renewing its lease, and whose kind is in kinds. It
-// reports false if no such kind is there. The caller must set the fault's start and duration.
+// cutOffFault returns a fault of one of the given kinds that keeps c0 from renewing its lease. It
+// returns false if none of the kinds can do that. The caller must set the fault's start and
+// duration.
 func cutOffFault(kinds []fault.Effect) (fault.Fault, bool) {
 	always := fault.Trigger{Chance: 1000}
 	// The candidates are in order of preference. Their Target is zero, which means c0.
@@ -204,8 +210,8 @@ func delayed(plan fault.Plan, d time.Duration) fault.Plan {
 	return plan
 }
 
-// DelayPrologue returns s with the long hold of its prologue and all of its faults starting d
-// later. s.Prologue must not be nil.
+// DelayPrologue returns a copy of s in which the prologue's long hold and all faults of the plan
+// start later by d. s.Prologue must not be nil.
 func (s Scenario) DelayPrologue(d time.Duration) Scenario {
 	o := *s.Prologue
 	o.HoldAt += Duration(d)

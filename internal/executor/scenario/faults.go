@@ -45,15 +45,18 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
-	// Each entry is true if the subject lacks that part, which some kinds of faults need.
+	// Each key is something that some kinds of faults need. Its value is true if the subject lacks
+	// that thing.
 	err := live.Lacks{
-		// A client library in this process reads the real clock.
+		// A subject that runs in this process and makes its own connections reads the real clock,
+		// which no fault can change.
 		live.OwnClock: inProcess && subject.RealServer,
 		// A lock that uses a Store does not speak the server's protocol itself.
 		live.WireProtocol: inProcess && !subject.RealServer,
 		// Only a child process can be paused, and not on every operating system.
 		live.OwnProcess: inProcess || !live.CanStop,
-		// Only applications are sent signals, and they have no random runs.
+		// The faults that send a signal apply only to applications, and an application never has a
+		// random run.
 		live.Signals: true,
 	}.Check(faultinfo.Forms(e)[0])
 	if err != nil || inProcess {

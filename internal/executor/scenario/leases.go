@@ -1,7 +1,7 @@
 package scenario
 
 // This file deals with runs whose clients have different lease settings (Scenario.Leases). It draws
-// those settings, and works out which promises of the subject hold for all clients together.
+// those settings, and works out which promises of the subject are valid for all clients together.
 
 import (
 	"time"
@@ -28,15 +28,17 @@ func (s Scenario) Settings(client int) subject.Settings {
 	}
 }
 
-// drawLeases returns separate settings for each client with the probability Workload.Spread, and
-// otherwise nil. Each setting is drawn between half and all of its limit. The limit is the
-// scenario's own setting, or less if the client's shorter ttl requires that.
+// drawLeases draws whether the clients get different settings, which has the probability
+// Workload.Spread. If they do, it returns the settings of each client, and otherwise nil.
+//
+// Each setting is drawn between half of a limit and that limit. The limit is the scenario's own
+// setting, or less if the client's shorter ttl requires that.
 func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	r := sim.NewRandom(seed)
 	if s.Workload.Spread == 0 || r.Choose("spread", 1000) >= s.Workload.Spread {
 		return nil
 	}
-	// upTo draws a duration between half of limit and limit, but at least minInterval.
+	// upTo draws a duration between limit/2 and limit, but at least minInterval.
 	upTo := func(stream string, limit Duration) Duration {
 		shortest := max(limit/2, Duration(minInterval))
 		return shortest + Duration(r.Choose("spread/"+stream, uint64(max(0, limit-shortest))+1))
@@ -56,7 +58,7 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 // promisesFixedLease reports whether the subject's promise ShortestLease or ShortestHold is a
 // constant that does not follow the ttl. It compares the promises for the scenario's ttl with those
 // for the shortest ttl of any client. A constant such as "a lease lasts 10s" was written for the
-// scenario's ttl, and a client with a shorter ttl would break it through no fault of the lock.
+// scenario's ttl. A client with a shorter ttl would break that promise even if the lock is correct.
 //
 // s.Leases must not be empty.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
@@ -77,9 +79,9 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	return fixed(short.ShortestLease, full.ShortestLease) || fixed(short.ShortestHold, full.ShortestHold)
 }
 
-// Promises returns the promises of subject that hold for all clients of the run. Promises depend on
-// the lease settings, so if the clients' settings differ, the result has the weakest form of each
-// promise.
+// Promises returns the promises of subject that are valid for all clients of the run. Promises
+// depend on the lease settings, so if the clients' settings differ, the result has the weakest form
+// of each promise.
 func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	p := subject.PromisesFor(s.Settings(0))
 	for i := 1; i < len(s.Leases); i++ {
@@ -88,9 +90,9 @@ func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 	return p
 }
 
-// commonPromises returns the promises that follow both from a and from b, by taking the weaker
-// value of each field. A guarantee remains only if both make it. An exception that weakens a
-// guarantee, such as FencedOnly, applies if either has it.
+// commonPromises returns the promises that both of its arguments make, by taking the weaker value
+// of each field. A guarantee remains only if both arguments have it. An exception that weakens a
+// guarantee, such as FencedOnly, remains if either argument has it.
 func commonPromises(a, b history.Promises) history.Promises {
 	a.Holders = max(a.Holders, b.Holders)
 	a.ShortestLease = min(a.ShortestLease, b.ShortestLease)
@@ -145,8 +147,8 @@ func commonFairness(a, b history.Fairness) history.Fairness {
 		StrictOrder: a.StrictOrder && b.StrictOrder,
 		Reserves:    a.Reserves || b.Reserves,
 	}
-	// WaitRoundTrips says from when the promises of order apply, so it is kept only if such a
-	// promise remains.
+	// WaitRoundTrips is how long a waiter may need to join the queue, before the promises about
+	// order apply to it. So the field is kept only if FairAfter or WaitGrants remains.
 	if common.FairAfter > 0 || common.WaitGrants > 0 {
 		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
 	}

@@ -1,7 +1,8 @@
 package scenario
 
-// This file draws fault plans that test the promise MaxOutage: that a holder keeps its lease if it
-// is cut off from the store for at most that long.
+// This file draws fault plans that test the promise MaxOutage. An outage is a time in which a
+// holder is cut off from the store. The promise says that a holder keeps its lease through an
+// outage of at most that length.
 
 import (
 	"slices"
@@ -13,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// outageSeeds says how often a run gets a plan of outages instead of random faults: for one seed in
-// this many. Random faults rarely test MaxOutage, because most of them last longer than it or
-// overlap with other faults.
+// One in outageSeeds seeds gets a plan of outages instead of random faults. Random faults rarely
+// test the promise MaxOutage, because most of them last longer than the promised time, or overlap
+// with other faults.
 const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
@@ -23,7 +24,8 @@ const outageSeeds = 10
 // outages are more than a ttl apart, so that the holder can recover from one before the next
 // begins.
 //
-// A fleet (see crowds.go) gets its plan from drawHeldMessages.
+// A fleet is a run in which each client has a lock of its own (see crowds.go). For a fleet,
+// drawOutages returns the plan of drawHeldMessages.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	if s.population(p) == fleet {
 		return s.drawHeldMessages(p)
@@ -58,13 +60,12 @@ func nearly(r faultplan.Chooser, stream string, d time.Duration) time.Duration {
 	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }
 
-// drawHeldMessages returns the plan for a fleet: every four ttls, the network holds back the messages of
-// all clients at once. It returns nil if
-// s.Kinds does not include fault.Hold.
+// drawHeldMessages returns the plan for a fleet: every four ttls, the network holds back the
+// messages of all clients at once. It returns nil if s.Kinds does not include fault.Hold.
 //
-// When the messages are released, the store has to work off a request of every client. Each fault
-// is shortened by that time, so that the whole outage stays below p.MaxOutage and every holder must
-// survive it.
+// When the network delivers the messages at last, the store has to serve a request of every client,
+// and the last client waits for all of them. Each fault is shortened by that waiting time. The
+// whole outage thus stays below p.MaxOutage, and every holder must survive it.
 func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	if !slices.Contains(s.Kinds, fault.Hold) {
 		return nil

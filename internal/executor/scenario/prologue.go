@@ -4,15 +4,16 @@ import (
 	"time"
 )
 
-// A Prologue is a fixed script that precedes the random workload and the random faults. A run on a
-// real server is too short to leave the basic cases to chance, so the prologue plays each of them:
+// A Prologue is a fixed series of calls that precedes the random turns and the random faults. A run
+// on a real server is too short to leave the basic cases to chance, so the prologue brings each
+// case about:
 //
 //   - The lock is handed from c0 to c1, and back to c0.
 //   - c0 holds the lock for several ttls while c1 waits. This is the long hold.
 //   - A fault cuts c0 off from the store, for long enough that c1 can take over.
 //   - c0 releases its lease too late, when another client holds the lock.
 //
-// In the diagram, time runs to the right, = means that a client holds the lock, and - that it
+// In the diagram, time runs to the right, = means that a client holds the lock, and - means that it
 // waits:
 //
 //	                    HoldAt                     HoldAt+HoldFor
@@ -34,16 +35,17 @@ type Prologue struct {
 }
 
 const (
-	// prologueLeases is the length, in ttls, of each part of the long hold: the part without
-	// faults, and the part in which c0 is cut off. A waiter that polls once per ttl needs two ttls
-	// to take over. The third ttl shows whether c0 still claims the lock after the takeover.
+	// prologueLeases is a number of ttls. The long hold lasts that long without faults, and then as
+	// long again while c0 is cut off. A waiter that polls once per ttl may need two ttls to take
+	// over: one until the lease expires, and one until its next poll. The third ttl shows whether
+	// c0 still claims the lock after the takeover.
 	prologueLeases = 3
 	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
 	// client time to get the lock.
 	releaseLeases = 2
 )
 
-// End returns the true time at which the prologue ends, or 0 if o is nil.
+// End returns the true time at which the prologue ends. It returns 0 for a nil Prologue.
 func (o *Prologue) End() time.Duration {
 	if o == nil {
 		return 0

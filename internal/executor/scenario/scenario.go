@@ -47,8 +47,9 @@ type Scenario struct {
 	Clients int `json:"clients"`
 	// Locks is the number of distinct locks that the clients use.
 	Locks int `json:"locks"`
-	// AskedFor has the numbers of clients and locks that the user asked for, if Draw has made the
-	// run a crowd or a fleet, which may need more of them (see crowds.go). Otherwise it is nil.
+	// AskedFor has the numbers of clients and locks that the user asked for. For some seeds, Draw
+	// makes a large run (see crowds.go), and may then raise Clients and Locks. AskedFor is nil for
+	// all other runs.
 	AskedFor *Size `json:"asked_for,omitempty"`
 	// Processes is set if each client runs in a child process. That needs a real backend.
 	Processes bool `json:"processes,omitempty"`
@@ -64,8 +65,9 @@ type Scenario struct {
 	// MaxClockDriftPPM is the error in the rate of a client's clock that the lock must tolerate, in
 	// parts per million.
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
-	// Leases has the settings of each client, or is empty if all clients use the four durations
-	// above. If Leases is not empty, those durations are upper bounds for the clients' settings.
+	// Leases has the settings of each client, or is empty if all clients use TTL, RenewEvery,
+	// PollEvery and RequestTimeout. If Leases is not empty, those durations are upper bounds for
+	// the clients' settings.
 	Leases []LeaseSettings `json:"leases,omitempty"`
 	// Readers makes half of the acquires ask for shared mode. A holder in shared mode reads the
 	// protected resource, but does not write it.
@@ -76,11 +78,11 @@ type Scenario struct {
 	// subjects.Subject.DrawFeatures.
 	Features []string `json:"features,omitempty"`
 
-	// Prologue, if not nil, is a fixed script that precedes the random workload. Draw sets it for
-	// runs on a real server.
+	// Prologue, if not nil, is a fixed series of calls that precedes the random turns. Draw sets it
+	// for runs on a real server.
 	Prologue *Prologue `json:"prologue,omitempty"`
-	// Duration is the length of the safety phase, which follows the prologue and in which the
-	// random faults are injected.
+	// Duration is the length of the safety phase, in which the random faults are injected. That
+	// phase follows the prologue.
 	Duration Duration `json:"duration"`
 	// LivenessTTLs is the length of the liveness phase, as a multiple of TTL. That phase follows
 	// the safety phase and has no faults, so the lock must make progress in it.
@@ -92,8 +94,9 @@ type Scenario struct {
 	// World selects how the simulated store and network behave. If it is nil, WithVariant draws it
 	// from the seed. It must be nil for a real backend.
 	World *Variant `json:"world,omitempty"`
-	// Probe is the probe that the run plays, if Kind is a kind of probe. Workload, Prologue and Plan
-	// are then not used. Probe is also nil in the scenario that all probes of a subject start from.
+	// Probe is the probe that the run plays. If it is set, Kind must be a kind of probe, and
+	// Workload, Prologue and Plan are not used. Probe is nil in a random run, and in the template
+	// scenario from which the scenarios of a subject's probes are made.
 	Probe *script.Probe `json:"probe,omitempty"`
 	// Application is set if the subject is an application: an unmodified executable that takes a
 	// lock by itself. Each client then runs one copy of the executable, and Probe must be set.
@@ -102,15 +105,15 @@ type Scenario struct {
 	// Kinds lists the kinds of faults from which Draw generates Plan. A run injects only the faults
 	// in Plan.
 	Kinds []fault.Effect `json:"kinds"`
-	// ClockRatePPM is the amount of every clock-rate fault, in parts per million. It is 0 if the
-	// amount of each fault was drawn.
+	// ClockRatePPM is how much every clock-rate fault changes the rate of a clock, in parts per
+	// million. If it is 0, Draw chooses an amount for each such fault.
 	ClockRatePPM int64 `json:"clock_rate_ppm,omitempty"`
 	// Plan lists the faults to inject, with their times.
 	Plan fault.Plan `json:"plan"`
 
 	// ShrunkFrom is set if this scenario was made by shrinking a failed run, that is, by removing
-	// the parts that the failure does not need. It is the seed of the original run, and has no
-	// effect on this run.
+	// the parts that the failure does not need. ShrunkFrom points to the seed of the original run,
+	// and has no effect on this run.
 	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
@@ -166,8 +169,8 @@ func (s Scenario) WithDefaults() Scenario {
 			// crashes fit more hand-offs and takeovers into each run.
 			s.Workload.HoldMax = Duration(ttl / 2)
 			s.Workload.Die *= 3
-			// There may be only one seed, so always use shared mode and the lock's data, and give
-			// every client exactly the ttl that was asked for.
+			// The user may run only one seed, so always use shared mode and the lock's data, and
+			// give every client exactly the ttl that was asked for.
 			s.Workload.Shared = 1000
 			s.Workload.Data = 1000
 			s.Workload.Spread = 0
@@ -204,7 +207,8 @@ func (s Scenario) WithFeatures(subject subjects.Subject) (subjects.Subject, erro
 	return subject.WithFeatures(s.Features)
 }
 
-// Label returns a name for the run: "seed 7", or "seed 7 (shrunk)" if it was shrunk from that seed.
+// Label returns a name for the run: "seed 7", or "seed 7 (shrunk)" if the run was made by shrinking
+// the run of seed 7.
 func (s Scenario) Label() string {
 	if s.ShrunkFrom != nil {
 		return fmt.Sprintf("seed %d (shrunk)", *s.ShrunkFrom)
@@ -226,7 +230,7 @@ func (s Scenario) hasSubject(prefix string) bool {
 	return strings.HasPrefix(s.Subject, prefix) || strings.HasPrefix(s.OtherSubject, prefix)
 }
 
-// CommandPrefix begins the name of a subject that is a command on the host. The command starts an
+// CommandPrefix begins the name of a subject that is given as a command line. The command starts an
 // adapter, which speaks the subject protocol (docs/reference/subject-protocol.md).
 const CommandPrefix = "exec:"
 
@@ -239,8 +243,8 @@ func (s Scenario) StartsCommand() bool {
 	return s.hasSubject(CommandPrefix) || s.Application != nil
 }
 
-// LibraryPrefix begins the name of a subject that is a third-party Go library which is linked into
-// Lockproof's commands.
+// LibraryPrefix begins the name of a third-party Go library that is linked into Lockproof's own
+// executables as a subject.
 const LibraryPrefix = "lib:"
 
 // ImpliesProcesses reports whether the subject is of a kind whose clients always run in child
@@ -249,8 +253,8 @@ func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
-// HasteAt returns the true time at which clients with a hasty [Behavior] begin to take their very
-// short turns: two ttls before the faults end. They do not begin earlier because simulating so many
+// HasteAt returns the true time at which hasty clients (see [Impatient]) begin to take very short
+// turns. That time is two ttls before the faults end. It is no earlier because simulating so many
 // turns for a whole run would take too long.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
@@ -260,8 +264,8 @@ type Size struct {
 	Locks   int `json:"locks"`
 }
 
-// LeaseSettings are the settings of one client. Each field has the meaning of the Scenario field
-// with the same name, which is its upper bound.
+// LeaseSettings are the settings of one client. Each field means the same as the Scenario field
+// with the same name, and should not exceed that field.
 type LeaseSettings struct {
 	TTL            Duration `json:"ttl"`
 	RenewEvery     Duration `json:"renew_every"`

@@ -30,9 +30,9 @@ const (
 	maxDuration = 30 * 24 * time.Hour
 )
 
-// Validate returns an error if the scenario is invalid whatever its subject and backend are. It
-// does not check that the subject and the backend exist, because a recorded scenario may name a
-// subject or a backend that this program does not have.
+// Validate makes the checks of a scenario that do not depend on its subject. It does not check that
+// the subject and the backend exist, because a saved scenario may name a subject or a backend that
+// this executable does not include.
 func (s Scenario) Validate() error {
 	if s.Schema != Schema {
 		return fmt.Errorf("scenario has schema %q; this version reads %q", s.Schema, Schema)
@@ -90,8 +90,9 @@ func (s Scenario) validateTimes() error {
 	return nil
 }
 
-// ValidateFor is like Validate, but also checks that subject is the subject that the scenario
-// names, and that it can run with the scenario's features, settings, faults and backend.
+// ValidateFor is like Validate, but also checks the given subject. The subject must have the name
+// that the scenario states, and must be able to run with the scenario's features, settings, faults
+// and backend.
 func (s Scenario) ValidateFor(subject subjects.Subject) error {
 	switch {
 	case subject.New == nil && subject.Program == nil && subject.Application == nil:
@@ -159,7 +160,8 @@ func (s Scenario) validateProbe() error {
 	case len(s.Plan) > 0 || s.Prologue != nil:
 		return errors.New("probe: cannot be combined with a plan or a prologue")
 	case s.Kind != history.KindLibrary:
-		// A further workload may have scripts of its own, too.
+		// The kind belongs to a workload that is not built in. Such a workload may define its own
+		// scripts, so the probe's script is not checked here.
 		return s.Probe.Profile.Validate()
 	}
 	if err := s.Probe.Validate(); err != nil {

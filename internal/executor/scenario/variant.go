@@ -4,9 +4,9 @@ import (
 	"time"
 )
 
-// A Variant selects how the simulated store, network and scheduler behave. Real stores differ in
-// these ways. Every variant satisfies the contracts of lock.Store, lock.Watcher and lock.Scanner,
-// so a correct lock must work with all of them.
+// A Variant selects how the simulated store, network and scheduler behave. Its fields are ways in
+// which real stores differ from each other. Every variant behaves as documented for lock.Store,
+// lock.Watcher and lock.Scanner, so a correct lock must work with all of them.
 type Variant struct {
 	// Watch makes the store a lock.Watcher, so that a client can wait for a record to change
 	// instead of polling it.
@@ -18,18 +18,20 @@ type Variant struct {
 	// revision can occur under many keys.
 	RevisionsPerKey bool `json:"revisions_per_key"`
 	// Retry is the time after which the store's simulated SDK resends a request that got no reply.
-	// A write can then conflict with its own first copy. Zero disables retries.
+	// If the first copy of a write was applied, the second copy then fails with a conflict. Zero
+	// disables retries.
 	Retry Duration `json:"sdk_retry"`
-	// WatchLag is the upper limit both for how late a watch reports a change and for how old the
-	// record that it returns may be. If WatchLag is zero, a watch returns the current record at
-	// once.
+	// WatchLag is the longest time by which a watch may report a change late. The record that a
+	// watch returns may be out of date by up to the same time. If WatchLag is zero, a watch returns
+	// the current record at once.
 	WatchLag Duration `json:"watch_lag"`
-	// ScanSpread is the longest time between the moments at which one scan reads its different
-	// keys. If ScanSpread is zero, a scan reads all keys at the same moment.
+	// ScanSpread lets one scan read its keys at different moments, which are at most this far
+	// apart. If ScanSpread is zero, a scan reads all keys at the same moment.
 	ScanSpread Duration `json:"scan_spread,omitzero"`
-	// PreemptEvery makes the scheduler suspend a goroutine briefly just after it has read the
-	// clock, on average once in this many reads. The reading is then out of date when the goroutine
-	// uses it. Zero disables preemption.
+	// PreemptEvery makes the scheduler sometimes suspend a goroutine briefly, just after the
+	// goroutine has read the clock. On average that happens once in PreemptEvery reads. The time
+	// that the goroutine has read is then out of date when the goroutine uses it. Zero disables
+	// preemption.
 	PreemptEvery int `json:"preempt_every"`
 	// Clients describes the clients by their index. It may be shorter than the number of clients. A
 	// client without an entry is near the store and has no Behavior.

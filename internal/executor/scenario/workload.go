@@ -20,7 +20,7 @@ type Workload struct {
 	// ThinkMax is the longest time for which a client sleeps before a turn. The actual time is
 	// drawn for each turn.
 	ThinkMax Duration `json:"think_max"`
-	// Try is the probability that an acquire fails at once if the lock is held, instead of waiting.
+	// Try is the probability that an acquire is a try, which does not wait if the lock is held.
 	Try uint64 `json:"try_permille"`
 	// GiveUp is the probability that the context of a waiting acquire is canceled after a while.
 	GiveUp uint64 `json:"give_up_permille"`
@@ -28,7 +28,8 @@ type Workload struct {
 	// subject.Options.WaitLimit.
 	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
 	// Abandon is the probability that a client acquires a lease without renewal, and keeps it until
-	// it expires. Half of these leases are never released.
+	// it expires. Half of these leases are then released. The other half are left for another
+	// client to take over.
 	Abandon uint64 `json:"abandon_permille"`
 	// Die is the probability that a holder crashes at a random moment of its hold, and later
 	// restarts.
@@ -48,15 +49,15 @@ type Workload struct {
 	// Close is the probability that, instead of taking a turn, a client closes its Locker and opens
 	// a new one.
 	Close uint64 `json:"close_permille,omitempty"`
-	// Parallel is the probability that a client, each time it starts, takes turns from two or three
-	// goroutines that share one Locker.
+	// Parallel is the probability that a client takes turns from two or three goroutines that share
+	// one Locker. The choice is made again each time that the client starts.
 	Parallel uint64 `json:"parallel_permille,omitempty"`
 	// Spread is the probability that the clients of a run have different lease settings
 	// (Scenario.Leases).
 	Spread uint64 `json:"spread_permille,omitempty"`
-	// Uneven is the probability that a simulated run has clients far from the store, a slow store,
-	// or connections that are slow to open. It applies only to a subject that promises to keep its
-	// leases over slow round trips.
+	// Uneven is the probability that a simulated run has a slow network: some or all clients are
+	// far from the store, or connections are slow to open. Uneven applies only to a subject that
+	// promises to keep its leases even if round trips are slow (history.Promises.MaxRoundTrip).
 	Uneven uint64 `json:"uneven_permille,omitempty"`
 	// Crowd is the probability that a simulated run has between 8 and 32 clients, even if fewer
 	// were asked for; see crowds.go. It applies to the same subjects as Uneven.
@@ -99,7 +100,8 @@ type WorkloadSetting struct {
 	Name string
 	// Usage describes the setting in the help text.
 	Usage string
-	// SelfTest marks a setting that serves to test the reference lock. Lists for users leave it out.
+	// SelfTest marks a setting that is meant for testing the reference lock. The help for users
+	// does not list such a setting.
 	SelfTest bool
 	// duration returns a pointer to the field if the field is a duration. Otherwise it is nil.
 	duration func(*Workload) *Duration
