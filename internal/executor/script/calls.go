@@ -1,8 +1,8 @@
 package script
 
-// This file defines the calls of which generated scripts consist, and a model of a correct lock
-// that says when each call can be made. generate.go enumerates the sequences of calls that the
-// model allows.
+// This file defines the calls of generated scripts. It also defines the model, a state machine of a
+// correct lock that says when each call can be made. generate.go enumerates the sequences of calls
+// that the model allows.
 
 import "slices"
 
@@ -13,11 +13,12 @@ type Abilities struct {
 	Shared bool
 	// Downgrades means that an exclusive lease can be turned into a shared one.
 	Downgrades bool
-	// Reentrant means that a holder can acquire the lock again, and gets an inner lease.
+	// Reentrant means that a holder can acquire the lock again while it holds the lock. The second
+	// lease is called an inner lease.
 	Reentrant bool
 	// ReadInWrite means that an exclusive holder can get an inner lease in shared mode.
 	ReadInWrite bool
-	// Manual means that the holder can renew a lease by a call.
+	// Manual means that the holder can renew a lease with an explicit call.
 	Manual bool
 	// Closes means that a client can be closed.
 	Closes bool
@@ -30,7 +31,8 @@ type Abilities struct {
 }
 
 // A Holder is a thread that makes the calls of a sequence, whether or not it holds the lock at the
-// moment. It has at most one acquire of the first lock at a time.
+// moment. A Holder has at most one waiting acquire or lease of the lock under test at a time, not
+// counting an inner lease.
 type Holder uint8
 
 // The holders. Only A makes calls such as a renewal or a downgrade, because the victim is the
@@ -42,7 +44,7 @@ const (
 	A2
 	// B is the contender.
 	B
-	// C is the observer. In a sequence it only joins the queue, behind A and B.
+	// C is the observer. In a sequence it acquires the lock only by waiting for it, behind A and B.
 	C
 	// Holders is the number of holders.
 	Holders
@@ -56,7 +58,8 @@ func (h Holder) Role() int { return [...]int{Victim, Victim, Contender, Observer
 // A LeaseState is how far a holder has got with its acquire.
 type LeaseState uint8
 
-// The states. Their order matters: from LeaseHolding on, the holder has a lease to release.
+// The states. Their order matters: in LeaseHolding and all later states, the holder has a lease to
+// release.
 const (
 	// LeaseIdle means that the holder neither waits for the lock nor has a lease.
 	LeaseIdle LeaseState = iota
@@ -85,15 +88,18 @@ type Lease struct {
 
 // A model is the state of a correct lock during a sequence. It says which calls are legal next, and
 // is never used to judge a real lock. A real lock may serve its waiters in another order than the
-// model, but a holder that is idle in the model is idle in the real run too.
+// model does, so the two can disagree on who holds and who waits. But a holder that is idle in the
+// model is idle in the real run too, so the holder can always begin the acquire that the model
+// allows.
 //
-// Besides the rules of a lock, the model has limits that only keep the number of sequences small.
+// The model also forbids some calls that a correct lock would allow, only to keep the number of
+// sequences small.
 type model struct {
 	Abilities
 	// leases has the state of each holder, for the first lock.
 	leases [Holders]Lease
-	// other is set while A holds a second lock, which shows state that a library mixes up between
-	// locks.
+	// The field other is set while A holds a second lock. Using two locks reveals a library that
+	// mixes up their state.
 	other bool
 	// busy is set after VerbBusy: A makes its next call while its client has another call in
 	// flight.
@@ -103,15 +109,16 @@ type model struct {
 	orphan bool
 	// passed is set after VerbPass. A sequence lets time pass only once.
 	passed bool
-	// ended is set after VerbClose or VerbCrash. A sequence ends only one client.
+	// ended is set after VerbClose or VerbCrash. A sequence closes or crashes at most one client.
 	ended bool
 	// recovering is set in a continuation, which follows a fault. The fault may have left the lock
-	// taken, so no acquire is sure to be granted, and the holders only try the lock.
+	// taken, so no acquire is sure to be granted. The holders therefore use VerbTry, and never a
+	// blocking acquire.
 	recovering bool
 }
 
-// maxOpen is the most acquires that may be open, that is, not idle, at once. Three are enough for a
-// holder and a queue of two.
+// maxOpen is the greatest number of acquires that may be open at once. An acquire is open while its
+// holder is not in the state LeaseIdle. Three are enough for one lease and two waiters.
 const maxOpen = 3
 
 // count returns how many holders are in one of the states.
@@ -137,9 +144,10 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 		return false
 	}
 	busy := func(h Holder) bool { return m.leases[h].State != LeaseIdle }
-	// Idle holders are interchangeable, so A2 and C act only when the holders before them are in
-	// use. The victim has two acquires at once only if its threads exclude each other. In a
-	// continuation, B acquires nothing more once a client has crashed or been closed.
+	// It makes no difference which idle holder acts. So A2 acts only if A has an open acquire, and
+	// C only if both A and B have one. A and A2 have open acquires at the same time only if the
+	// lock excludes threads from each other. In a continuation, B begins no acquire once a client
+	// has crashed or been closed.
 	needed := [Holders]bool{
 		A:  m.Threads || !busy(A2),
 		A2: m.Threads && busy(A),
@@ -154,17 +162,20 @@ func (m *model) conflicts(shared bool) bool {
 	return slices.ContainsFunc(m.leases[:], func(l Lease) bool { return l.State == LeaseHolding && !(l.Shared && shared) })
 }
 
-// free reports whether every correct lock would grant an acquire in the given mode at once. That
-// needs an empty queue too, because a fair lock lets no acquire pass a waiter.
+// free reports whether every correct lock would grant an acquire in the given mode at once. For
+// that, no lease may exclude the acquire and nobody may be waiting, because a fair lock lets no
+// acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
-// has reports whether h is A, and has a lease that it has not tried to release. The lease may be
-// stale, because a holder that is unaware of a loss goes on making calls.
+// has reports whether h is the holder A, and A has a lease that it has not tried to release. The
+// lease may have ended (LeaseStale), because a holder that is unaware of a loss goes on making
+// calls.
 func (m *model) has(h Holder) bool {
 	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
 
-// writes is like has, but the lease must be exclusive, and have no inner lease.
+// The method writes is like the method has, but the lease must also be exclusive, and have no inner
+// lease.
 func (m *model) writes(h Holder) bool {
 	return m.has(h) && !m.leases[A].Shared && m.leases[A].inner == ""
 }
@@ -190,7 +201,8 @@ func (m *model) end(h Holder) {
 	m.ended = true
 }
 
-// A verb is one kind of call, with its rules in the model.
+// A verb is one kind of call, together with the states of the model that allow the call and its
+// effect on the model.
 type verb struct {
 	// name is the verb in the name of a sequence, such as "acquire-shared".
 	name string
@@ -204,7 +216,8 @@ type verb struct {
 	apply func(m *model, h Holder)
 }
 
-// The names of the verbs. They apply to the first lock, unless they say otherwise.
+// The names of the verbs. A verb acts on the first lock, which is the lock under test, unless its
+// comment says otherwise.
 const (
 	// VerbAcquire is a blocking acquire of a lock that is free.
 	VerbAcquire = "acquire"
@@ -226,8 +239,8 @@ const (
 	VerbLeave = "leave"
 	// VerbDowngrade turns an exclusive lease into a shared one.
 	VerbDowngrade = "downgrade"
-	// VerbPass lets one and a half leases pass, so that a fixed lease expires, and any other must
-	// be renewed.
+	// VerbPass lets time pass for one and a half times the length of a lease. A fixed lease expires
+	// in that time, and a lease with renewal has to be renewed.
 	VerbPass = "pass"
 	// VerbAcquireOther acquires a second lock.
 	VerbAcquireOther = "acquire-other"
@@ -244,14 +257,16 @@ const (
 	sharedSuffix = "-shared"
 )
 
-// verbs returns all verbs. Their order is the order in which sequences are generated, so of two
-// scripts that show the same bug, a report shows the one whose verbs come first here.
+// verbs returns all verbs. Sequences are generated in the order of this list. If two scripts of
+// equal length and with the same holders show the same bug, a report therefore shows the one whose
+// verbs come first here.
 func verbs() []verb {
 	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
 }
 
-// acquires returns the three verbs that begin an acquire, in shared or exclusive mode. Here and
-// below, each verb lists its name, text, kind, legal and apply, in that order.
+// acquires returns the three verbs that begin an acquire, in shared or exclusive mode. In this
+// function and the next two, each literal gives the fields of a verb in the order name, text, kind,
+// legal, apply.
 func acquires(shared bool) []verb {
 	suffix := ""
 	mode := " exclusive"
@@ -273,9 +288,9 @@ func acquires(shared bool) []verb {
 		},
 		take,
 	}, {
-		// The contender tries only a free lock, because the observer already makes a try that must
-		// be refused after every call. Nobody tries after a crash, because the result would depend
-		// on whether the crashed client's lease has expired.
+		// The contender tries the lock only if the lock is free. A try of a held lock would add
+		// nothing, because the observer makes such a try after every call. Nobody tries after a
+		// crash, because the result would depend on whether the crashed client's lease has expired.
 		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
 			needed := h.Role() == Victim || h == B && m.free(shared)
@@ -353,8 +368,8 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return h == A && m.other },
 		toggle,
 	}, {
-		// The victim is kept busy by delaying its next request. Nobody may be waiting, because the
-		// delay could otherwise hit a waiter's poll.
+		// To keep a call of the victim in flight, the probe delays the victim's next request.
+		// Nobody may be waiting, because that request could otherwise be the poll of a waiter.
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering
@@ -366,8 +381,9 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
 		(*model).end,
 	}, {
-		// In a script, the victim crashes. In a continuation, the contender that has taken the lock
-		// over crashes. A lock that never expires is left out, because it would stay taken.
+		// In a script, the victim crashes. In a continuation, the contender crashes after it has
+		// taken the lock over. Nobody crashes if leases never expire, because the lock would stay
+		// taken for good.
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
 			mayCrash := h == A && m.leases[h].State != LeaseIdle

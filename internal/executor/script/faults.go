@@ -1,7 +1,7 @@
 package script
 
 // This file says which faults are injected in each step of a script, and with which reactions. The
-// victim is the client that a fault hits, and the contender competes with it for the lock.
+// victim is the client that a fault hits, and the contender competes with the victim for the lock.
 
 import (
 	"cmp"
@@ -31,26 +31,26 @@ const (
 	CutsIn Reaction = "cuts-in"
 	// CutsInAndLeaves is like CutsIn, but the contender releases the lock before the fault ends.
 	CutsInAndLeaves Reaction = "cuts-in-and-leaves"
-	// Tries means that the contender tries the lock much more often than a waiter polls, so that
-	// even a short overlap with the victim's lease shows.
+	// Tries means that the contender tries the lock much more often than a waiter would poll. That
+	// reveals even a short overlap with the victim's lease.
 	Tries Reaction = "tries"
 	// Releases means that the contender releases the lock for which the victim waits.
 	Releases Reaction = "releases"
-	// Overlaps means that the victim makes its next call while the request that the fault hit is
-	// still in flight.
+	// Overlaps means that the victim makes its next call while the fault is still delaying a
+	// request or a reply of the previous call.
 	Overlaps Reaction = "overlaps"
-	// Retries means that the victim tries the lock again after its call has failed, before any
-	// record that the failed call has left in the store expires.
+	// Retries means that the victim tries the lock again after its call has failed. If the failed
+	// call has left a record in the store, the try comes before that record expires.
 	Retries Reaction = "retries"
-	// Cancels means that the victim cancels its call. The fault lasts until the call returns, or
-	// until its request has had the time to time out.
+	// Cancels means that the victim cancels its call. The fault lasts until the call returns, but
+	// at most until the call's request should have timed out.
 	Cancels Reaction = "cancels"
 	// CancelsEarly is like Cancels, but the fault ends before the request times out.
 	CancelsEarly Reaction = "cancels-early"
 	// Brief means that the clients only wait, and the fault ends before a request times out.
 	Brief Reaction = "brief"
-	// Long means that the clients only wait until the victim's lease has expired. The contender
-	// asks for the lock only then.
+	// Long means that the clients only wait until the victim's lease has expired. Only then does
+	// the contender begin to acquire the lock.
 	Long Reaction = "long"
 )
 
@@ -64,10 +64,11 @@ func (r Reaction) Valid() bool {
 // ContenderLeaves reports whether the contender releases the lock before the fault ends.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
-// By default, every effect of package fault is probed with the reaction Stays. An effect that can
-// fire at a request is injected at each request. An effect that can fire at any time is injected at
-// the start of the steps StepAcquire, StepHold and StepWaiting. These tables have the exceptions,
-// so a new effect is probed without an entry.
+// An effect is a kind of fault, a fault.Effect. By default, every effect is probed with the
+// reaction Stays. An effect that can fire at a request is injected at each request. An effect that
+// can fire at any time is injected at the start of the steps StepAcquire, StepHold and StepWaiting.
+// The tables below list only the exceptions, so an effect that is added to package fault is probed
+// without a change here.
 var (
 	// unprobed has the effects that no probe of a library injects.
 	unprobed = []fault.Effect{
@@ -81,15 +82,16 @@ var (
 		fault.Terminate, fault.KillMain,
 	}
 
-	// inRenewals replaces the default reaction for effects at the requests of a renewal.
+	// inRenewals has the reactions with which an effect is probed at the requests of a renewal. An
+	// effect without an entry gets only Stays.
 	inRenewals = map[fault.Effect][]Reaction{
 		fault.DelayRequest: {Stays, Leaves, Overlaps, CutsIn, CutsInAndLeaves},
 		fault.DelayReply:   {Stays, Leaves, Overlaps, Brief},
 		fault.LoseRequest:  {Stays, Leaves},
 		fault.ResetRequest: {Stays, Leaves},
 		fault.ErrorReply:   {Stays, Leaves},
-		// The library is asked to retry, so its renewal can arrive after its release even if both
-		// use one connection.
+		// RetryReply tells the library to send its request again. The repeated renewal can then
+		// arrive after the release, even if both requests use the same connection.
 		fault.RetryReply: {Stays, Overlaps},
 		fault.Partition:  {Stays, Tries},
 	}
@@ -104,8 +106,9 @@ var (
 		fault.RetryReply:   {},
 	}
 
-	// inSteps has the reactions to effects that begin with a step, by the name of the step. An
-	// effect that is listed here begins only with the steps that are listed for it.
+	// inSteps is for faults that begin at the start of a step, and not at a request. It gives the
+	// reactions for each effect and each name of a step. An effect that has an entry is injected
+	// only at the start of the steps in that entry.
 	inSteps = map[fault.Effect]map[string][]Reaction{
 		fault.Crash:     {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
 		fault.Partition: {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
@@ -123,10 +126,12 @@ var (
 // holdShared is the name of the step in which the victim holds the lock in shared mode.
 const holdShared = StepHold + sharedSuffix
 
-// Faults yields each fault that is probed at one point of the step s, once for each reaction to it.
-// The Op and Nth of at pick a request of the victim. If at is zero, the point is the start of the
-// step. period is how long the lock may stay with a holder that has gone, and scales the size of
-// the faults.
+// Faults yields each fault that is probed at one point of the step s, once for each reaction to the
+// fault. The trigger gives the point: its fields Op and Nth select a request of the victim, and the
+// zero trigger means the start of the step.
+//
+// The argument period is how long the lock may stay taken after its holder has gone. Faults that
+// have a size, such as a clock offset, are scaled to it.
 func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {
@@ -142,9 +147,9 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 	}
 }
 
-// probedEffects returns the effects that are probed, those that are easiest to explain first: a
-// crash, and then faults of a message, the network, the process, the clock and the store. The order
-// matters because a report shows the first of the probes that find the same bug.
+// probedEffects returns the effects that are probed, with the easiest to explain first. A crash
+// comes first, followed by faults of a message, the network, the process, the clock and the store.
+// The order matters because, if several probes find the same bug, a report shows the first of them.
 func probedEffects() (all []faulttable.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
@@ -176,7 +181,8 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 		// The effect can fire at a request, and the tables have no entry for it.
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
-		// The effect cannot fire at this kind of point.
+		// Either the point is a request and the effect cannot fire at one, or the point is the
+		// start of the step and the effect needs a request.
 		return nil
 	case inSteps[effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
 		return []Reaction{Stays}
@@ -184,20 +190,20 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 	return inSteps[effect][s.Name]
 }
 
-// aim returns a fault with the effect of info and the trigger at, for the reaction r. It chooses
-// the target, which is the victim or the store, and the moment of the request at which the fault
-// fires. The caller sets the amount.
+// aim returns a fault with the given effect and trigger, for the reaction r. It chooses the fault's
+// target, which is the victim or the store. For a fault at a request, it also chooses how far the
+// request has got when the fault fires (fault.Moment). The caller sets the amount.
 func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 	f := fault.Fault{Effect: fault.Effect(info.Name), Target: Victim, Trigger: at}
 	switch {
 	case info.OnStore():
 		f.Target = fault.Store
 	case at.Nth == 0 || info.OnMessage():
-		// There is no moment to choose: either there is no request, or the effect has its own
-		// moment.
+		// There is no moment to choose: either the fault is not aimed at a request, or the effect
+		// always fires at the same moment.
 	case r == Tries:
-		// This reaction tests the expiry that the previous renewal has set, so the fault must fire
-		// before the store applies this request.
+		// The reaction Tries tests the expiry that the previous renewal has set. The fault must
+		// therefore fire before the store applies this renewal, which would move the expiry.
 		f.Moment = fault.Sent
 	default:
 		f.Moment = fault.Applied

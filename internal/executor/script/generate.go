@@ -1,8 +1,9 @@
 package script
 
-// This file enumerates the sequences of calls that the model in calls.go allows, and selects those
-// that become scripts: Generate for probes without a fault, Sites for probes with one, and
-// Continuations for the calls after a fault.
+// This file enumerates the sequences of calls that a correct lock allows, according to the type
+// model in calls.go. Three functions select among the sequences. Generate returns the scripts of
+// probes without a fault, Sites returns the scripts of probes with a fault, and Continuations
+// returns the calls that may follow a fault.
 
 import (
 	"fmt"
@@ -12,7 +13,8 @@ import (
 	"sync"
 )
 
-// A Call is one call of a generated script: a holder and a verb.
+// A Call is one call of a generated script. Its Holder says who makes the call, and its verb says
+// what the call does.
 type Call struct {
 	Holder Holder
 	verb   *verb
@@ -36,8 +38,8 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 // or not.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
-// suitsBusy reports whether c can follow VerbBusy, which it can if it is a call of A on the first
-// lock.
+// suitsBusy reports whether c may follow VerbBusy. Only a call that the holder A makes on the first
+// lock may do so.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -50,8 +52,8 @@ func (c Call) String() string {
 	return c.Holder.String() + "." + c.Verb()
 }
 
-// Text describes the call for a report, such as "A" and "acquires shared". who is empty for
-// VerbPass, which nobody makes.
+// Text describes the call for a report, in two parts such as "A" and "acquires shared". The first
+// part is empty for VerbPass, which is not a call of any holder.
 func (c Call) Text() (who, what string) {
 	if c.Verb() == VerbPass {
 		return "", c.verb.text
@@ -82,8 +84,9 @@ func (s Sequence) String() string {
 	return strings.Join(names, "+")
 }
 
-// callsByName returns a map from the name of each call to the call. The name "pass" has no holder.
-// It maps to the call of A, which is the only legal one, because the loop visits A last.
+// callsByName returns a map from the name of each call to the call. VerbPass has the name "pass"
+// whatever its holder is, and only A may make that call. The loop runs backward so that the call of
+// A is stored last, and so stays in the map.
 var callsByName = sync.OnceValue(func() map[string]Call {
 	calls := map[string]Call{}
 	for _, c := range slices.Backward(alphabet()) {
@@ -92,7 +95,8 @@ var callsByName = sync.OnceValue(func() map[string]Call {
 	return calls
 })
 
-// maxCalls is the most calls that Parse accepts, because a name may come from a file or a flag.
+// maxCalls is the greatest number of calls that Parse accepts. A limit is needed because a name may
+// come from a file or a flag, and so may be of any length.
 const maxCalls = 64
 
 // Parse returns the sequence that has the given name. It does not check that the calls are legal;
@@ -117,7 +121,7 @@ func calls(name string) Sequence {
 	return s
 }
 
-// after returns the state that follows the call c, and whether c is legal in the state m.
+// after returns the state to which the call c leads from the state m, and whether c is legal in m.
 func (m model) after(c Call) (_ model, legal bool) {
 	if !c.verb.legal(&m, c.Holder) || m.busy && !c.suitsBusy() {
 		return m, false
@@ -135,7 +139,7 @@ type transition struct {
 }
 
 // last applies the calls of s to the state m. It returns the last transition, and whether all calls
-// were legal. If one was not, the transition is that of the first illegal call.
+// were legal. If a call was illegal, the transition is that of the first illegal call.
 func (m model) last(s Sequence) (t transition, legal bool) {
 	for _, c := range s {
 		t = transition{m, c}
@@ -147,8 +151,9 @@ func (m model) last(s Sequence) (t transition, legal bool) {
 	return t, legal
 }
 
-// Legal reports whether s is a valid script for a lock with the given abilities: each call is legal
-// after those before it, and s does not end with VerbBusy, which needs a call to follow.
+// Legal reports whether s is a valid script for a lock with the given abilities. Each call must be
+// legal after the calls before it. The last call must not be VerbBusy, which only affects the call
+// that follows it.
 func (s Sequence) Legal(a Abilities) bool {
 	t, legal := model{Abilities: a}.last(s)
 	return legal && t.call.Verb() != VerbBusy
@@ -188,14 +193,16 @@ func (s Sequence) mirror() Sequence {
 
 // redundant reports whether another script tests the same as s, so that s need not be run.
 func (m model) redundant(s Sequence) bool {
-	// The last call may add nothing. VerbBusy only affects the call after it. VerbPass adds nothing
-	// if leases are renewed, because every script then ends by holding its leases for that long.
+	// The last call may add nothing. VerbBusy only affects the call after it. A final VerbPass adds
+	// nothing if leases are renewed, because every script of such a lock ends by holding its
+	// remaining leases for as long as VerbPass would.
 	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
-	// Without a fault, the victim and the contender are alike. So of a sequence and its legal
-	// mirror image, only the one in which A begins is kept. A sequence with A2 has no mirror image,
-	// because the contender has no second thread.
+	// Without a fault, the victim and the contender are alike. A sequence then tests the same as
+	// its mirror image, in which A and B are exchanged. If both are legal, only the one in which A
+	// begins is kept. A sequence with A2 has no mirror image, because the contender has no second
+	// thread.
 	_, mirrored := m.last(s.mirror())
 	return s[0].Holder == B && mirrored && !slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A2 })
 }
@@ -213,20 +220,20 @@ func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 	}
 }
 
-// The default lengths of sequences. Each further call makes about ten times as many of them.
+// The default lengths of sequences. Allowing one more call gives about ten times as many sequences.
 const (
 	// Depth is the length up to which every sequence is run as a script.
 	Depth = 3
-	// Reach is the length up to which a sequence is run if its last call has not yet been made in
-	// the same state of the model.
+	// Reach is the greatest length of a generated script. A sequence that is longer than Depth is
+	// run only if no earlier script ends with the same call in the same state of the model.
 	Reach = 4
 	// Continued is the greatest length of a continuation.
 	Continued = 2
 )
 
-// Generate returns the scripts that are run without a fault, shortest first. These are all
-// sequences of up to Depth calls, and those of up to Reach calls that end in a transition with
-// which no earlier script ends.
+// Generate returns the scripts that are run without a fault, shortest first. They include every
+// sequence that Sequences yields for up to Depth calls. A longer sequence, of up to Reach calls, is
+// included only if no earlier script ends with the same call in the same state of the model.
 func Generate(a Abilities) (scripts []Sequence) {
 	seen := map[transition]bool{}
 	for n := 1; n <= Reach; n++ {
@@ -245,8 +252,8 @@ func Generate(a Abilities) (scripts []Sequence) {
 // continuations can follow the fault.
 type Situation struct{ Victim, Contender Lease }
 
-// Continuations returns the sequences that can be played after a fault that has led to the
-// situation s: all legal ones of up to Continued calls, shortest first.
+// Continuations returns the sequences that can be played after a fault has led to the situation s.
+// These are all legal sequences whose length is at most the constant Continued, shortest first.
 func Continuations(a Abilities, s Situation) (all []Sequence) {
 	m := model{Abilities: a, recovering: true}
 	m.leases[A] = s.Victim
@@ -260,11 +267,14 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 // Sites returns the scripts into which faults are injected, shortest first. A fault always begins
 // in the last call of such a script, and the earlier calls set the scene.
 //
-// Every fault is probed at every request of that call, so only the shortest script is kept for each
-// site. A site is a call of the victim in circumstances that may change its requests: with or
-// without a contender, on a new or a used lock, and after a crash or not. A hold is a separate site
-// after each verb that gives or changes a lease, because a library may start its renewals
-// separately in each of them.
+// Each such script costs many probes, because every fault is tried at every request of the last
+// call. So Sites keeps only the shortest script for each site. A site is a call of the victim,
+// together with the circumstances that may change the call's requests: with or without a contender,
+// on a new or a used lock, and after a crash or not.
+//
+// Holding a lease is a site too. There is one such site for each verb that can come before the
+// hold, such as VerbTry or VerbDowngrade, because a library may have separate code to start its
+// renewals after each verb.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
 		step      string // the name of the step
@@ -291,13 +301,15 @@ func Sites(a Abilities) (scripts []Sequence) {
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
 			case s.step().Holds() && origin != VerbAcquire:
-				// For a hold that does not follow a plain acquire, only the preceding verb counts.
-				// Only such holds may need more than Depth calls.
+				// The site of a hold that does not follow a plain acquire depends only on the
+				// preceding verb and the mode. These are the only sites whose script may have more
+				// than Depth calls.
 				at = site{step: at.step, after: origin}
 			case n > Depth:
 				continue
 			case t.call.verb.kind == Reentering:
-				// The release of an inner lease is a site for each verb that gives one.
+				// An inner lease is one that a holder gets by acquiring its lock again. Its release
+				// is a separate site for each verb that can give an inner lease.
 				at.after = t.from.leases[A].inner
 			}
 			if at.step != "" && !seen[at] {
@@ -319,17 +331,18 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// everything describes a lock that has every optional call. step uses it in place of a real lock's
-// abilities, so that the step of a sequence follows from its name alone. Threads is not set, so no
-// fault begins in a sequence that uses A2.
+// The variable everything describes a lock that has every optional call. The method step uses it in
+// place of a real lock's abilities, so that a sequence has the same Step for every lock. Threads is
+// not set, so no fault begins in a sequence that uses A2.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that
 // call.
 func (s Sequence) step() Step {
 	t, legal := model{Abilities: everything}.last(s)
-	// Faults are injected only in simple scenes: no time has passed yet, the victim has no second
-	// lock and is not busy, and the observer is not in the queue.
+	// Faults are injected only in simple situations: no VerbPass came before the last call, the
+	// sequence has no VerbBusy, the victim has no second lock, and the observer is not in the
+	// queue.
 	simple := !t.from.passed && !t.from.other && t.from.leases[C].State == LeaseIdle
 	if !legal || !simple || s.has(VerbBusy) {
 		return Step{}
@@ -353,8 +366,8 @@ func (s Sequence) step() Step {
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
 	case c.Base() == VerbWait:
-		// The fault stays armed, because a request that watches the lock gets its reply only when
-		// the lock is released, in the script's ending.
+		// The fault must be able to fire after the step. A request that watches the lock gets its
+		// reply only when the lock is released, and that happens in StepEnding.
 		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
 	case c.Acquires() && t.from.free(c.Shared()):
 		// After a crash, the acquire polls until the crashed client's lease has expired.
@@ -369,15 +382,15 @@ func (s Sequence) step() Step {
 }
 
 // Contains reports whether s makes all calls of t in their order, possibly with other calls between
-// them. The holders may be renamed, as long as those of one client stay together and those of
-// different clients stay apart. VerbAcquire in t also matches a try or a wait in the same mode. For
+// them. The holders of t may have other names in s. But two holders must belong to the same client
+// in s exactly if they do in t. VerbAcquire in t also matches a try or a wait in the same mode. For
 // example, "B.try+A.wait+B.release" contains "A.acquire+A.release".
 func (s Sequence) Contains(t Sequence) bool {
 	return s.contains(t, map[Holder]Holder{})
 }
 
-// contains is like Contains, given the renaming that the calls matched so far have fixed. renamed
-// maps holders of t to holders of s.
+// contains is like Contains, but some holders have already been matched. The map renamed has the
+// holder of s for each matched holder of t.
 func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	if len(t) == 0 {
 		return true
@@ -393,8 +406,9 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 		if c.Verb() == VerbPass {
 			return s[i+1:].contains(t[1:], renamed)
 		}
-		// Matching c with want renames want.Holder to c.Holder, which must agree with each earlier
-		// renaming: two holders are the same, or of the same client, in s exactly if they are in t.
+		// If c is to match the wanted call, want.Holder in t must stand for c.Holder in s. That
+		// must agree with each earlier match: two holders are identical in s exactly if they are
+		// identical in t, and likewise for belonging to the same client.
 		names := map[Holder]Holder{want.Holder: c.Holder}
 		for from, to := range renamed {
 			holdersAgree := (from == want.Holder) == (to == c.Holder)
@@ -417,9 +431,10 @@ const (
 	FeatureShared = "shared"
 )
 
-// Features returns what s does beyond acquiring, holding and releasing a lock, which every probe
-// does. The features are the names of its other verbs, FeatureThread and FeatureShared, in the
-// order of the calls and with repetitions. Findings are grouped and titled by them.
+// Features returns what is special about s. Acquiring, holding and releasing a lock are not
+// special, because every probe does that. A feature is FeatureThread, FeatureShared, or the name of
+// any other verb. The result follows the order of the calls, and may have repetitions. Findings are
+// grouped and titled by their features.
 func (s Sequence) Features() (features []string) {
 	for _, c := range s {
 		if c.Holder == A2 {

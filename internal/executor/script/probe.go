@@ -18,13 +18,14 @@ type Probe struct {
 	Script string `json:"script"`
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is the first fault, or the zero Fault in a run without one. It is armed at the start of
-	// the step that Point names, and its trigger counts requests from there.
+	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed, that
+	// is, made ready to fire, at the start of the step that Point names. Its trigger counts the
+	// victim's requests from that moment.
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
-	// Then is the name of the continuation, a Sequence whose calls are made after the first fault
-	// has ended. It is empty if there is none.
+	// The field Then is the name of the continuation, a Sequence whose calls are made after the
+	// first fault has ended. It is empty if the probe has no continuation.
 	Then string `json:"then,omitempty"`
 	// Second is the second fault, or zero. It usually hits a request that the victim sends only
 	// because of the first fault, such as a retry.
@@ -32,19 +33,20 @@ type Probe struct {
 	// Strict makes the checker report as a violation what would otherwise be a limitation or a
 	// warning.
 	Strict bool `json:"strict,omitempty"`
-	// Profile is what was measured about the lock in runs without faults. The waits of the script
-	// are derived from it.
+	// Profile is what was measured about the lock in runs without faults. The profile determines
+	// how long the script waits for each event.
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
-// Second describes the second fault of a probe. It is armed together with the first, and fires at a
-// later request.
+// Second describes the second fault of a probe. The second fault becomes ready to fire together
+// with the first fault, but fires at a later request.
 type Second struct {
-	// Index numbers the request that the fault hits, from 1, among those that the first fault has
-	// caused. It only serves to name the probe: the trigger of Fault picks the request.
+	// Index is the position, from 1, of the request that the second fault hits, among the requests
+	// that the first fault has caused. Index only serves to name the probe. The trigger of Fault
+	// selects the request.
 	Index int `json:"index"`
-	// Fault is the fault. Its trigger counts requests from the same moment as that of the first
-	// fault.
+	// Fault is the second fault itself. Its trigger counts requests from the start of the step, as
+	// the first fault's trigger does.
 	Fault fault.Fault `json:"fault"`
 	// Reaction is what the clients do while the second fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -53,9 +55,9 @@ type Second struct {
 // Point is the place in a script at which a fault begins: a request of the victim, or the start of
 // a step.
 type Point struct {
-	// Step is the name of the step, such as "release". If several scripts have a step of that name,
-	// only the first uses it, and the others use the name of their script, so that the names of
-	// probes stay unique.
+	// Step is the name of the step, such as "release". Several scripts may have a step of the same
+	// name. Step is then that name only for the first of those scripts. For each later script, Step
+	// is the name of the script, so that the names of probes stay unique.
 	Step string `json:"step"`
 	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
 	// is 0 for a fault that begins with the step, and not at a request.
@@ -68,8 +70,9 @@ func (p Probe) HasFault() bool { return p.Fault.Effect != "" }
 // HasSecond reports whether p has a second fault.
 func (p Probe) HasSecond() bool { return p.Second.Fault.Effect != "" }
 
-// IsFollowUp reports whether p has a continuation or a second fault. Such a probe is planned from the
-// result of the same probe without them.
+// IsFollowUp reports whether p has a continuation or a second fault. Such a probe is derived from
+// the result of an earlier probe, which has the same script and first fault but nothing after that
+// fault.
 func (p Probe) IsFollowUp() bool { return p.Then != "" || p.HasSecond() }
 
 // Name returns a name that is unique among the probes of a lock. It joins the step, the index of
@@ -125,7 +128,7 @@ func (p Probe) Continuation() Sequence {
 }
 
 // FindStep returns the step of the probe's script in which faults begin. It returns the zero Step
-// if the script has no such step, which is so for all hand-written scripts.
+// if the script has no such step. No hand-written script has one.
 func (p Probe) FindStep() Step {
 	if s, err := Parse(p.Script); err == nil {
 		return s.step()
@@ -153,8 +156,9 @@ func (p Probe) Validate() error {
 	)
 }
 
-// validateFault returns an error if the fault f does not fit its index and its reaction r. The
-// index must be positive if f fires at a request, and 0 otherwise. The zero Fault is valid.
+// validateFault returns an error if the fault f or its reaction r is invalid, or if the index of
+// its request (see Point.Index) does not fit f. The index must be positive if f fires at a request,
+// and 0 otherwise. The zero Fault is valid.
 func validateFault(f fault.Fault, index int, r Reaction) error {
 	switch {
 	case !r.Valid():

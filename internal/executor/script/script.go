@@ -9,12 +9,12 @@ const (
 	// Observer tries the lock, to test that it is taken or free when it should be.
 	Observer
 	// Roles is the number of roles. A probe of a semaphore has further clients, which hold all
-	// permits but one, so that the three roles compete as they would for a mutex.
+	// permits but one. The three roles then compete for the last permit as they would for a mutex.
 	Roles
 )
 
-// The names of steps. A step is a part of a probe whose time and requests are recorded. A step that
-// is not listed here is named after its call, as "release" is.
+// The names of steps. A step is a part of a probe for which the start, the end and the requests are
+// recorded. A step that is not listed here has the name of its call, such as "release".
 const (
 	// StepAcquire is the victim's acquire of a lock that no live client holds.
 	StepAcquire = "acquire"
@@ -26,9 +26,11 @@ const (
 	StepHandOff = "hand-off"
 	// StepIdle is a time in which the victim neither holds the lock nor waits for it.
 	StepIdle = "idle"
-	// StepEnding releases all that the calls of a sequence have left.
+	// StepEnding releases the leases that remain after the last call of a sequence.
 	StepEnding = "ending"
-	// StepContinue prepares the lock for the calls of a continuation.
+	// StepContinue comes before the calls of a continuation. It removes other reasons for which
+	// those calls could fail, for example by waiting until the victim's session is no longer at
+	// risk.
 	StepContinue = "continue"
 	// StepRetry is a new acquire by a victim whose lease has ended without a release.
 	StepRetry = "retry"
@@ -40,9 +42,9 @@ const (
 	StepReuse = "reuse"
 )
 
-// A Step describes the part of a script in which faults begin, which is the last call of a
-// Sequence. Each request that the victim sends in the step is probed with every fault that applies
-// to it.
+// A Step describes the last call of a Sequence, which is the part of a script in which faults
+// begin. For each request that the victim sends in the step, there is a probe with every fault that
+// can hit that request.
 type Step struct {
 	// Name is the name of the step, such as StepHold or "release". It is empty if no fault begins
 	// in the script.
@@ -50,18 +52,20 @@ type Step struct {
 	// Call is the kind of call that the victim makes in the step.
 	Call CallKind
 	// Repeats is set if the victim polls or renews in the step. The number of its requests then
-	// depends on how long the step lasts, so only the first few of each operation are probed.
+	// depends on how long the step lasts, so only the first few requests of each operation, such as
+	// GET or SET, are probed.
 	Repeats bool
-	// Secondary is set if the step mostly sends the same requests as other steps. A request is then
-	// probed only if no earlier step with the same Call has its operation.
+	// Secondary is set if the step mostly sends the same requests as other steps. A request of the
+	// step is then probed only if its operation is new, that is, if no earlier step with the same
+	// Call sends that operation.
 	Secondary bool
 	// StaysArmed is set if a fault that has not fired by the end of the step may still fire in
 	// StepEnding.
 	StaysArmed bool
 }
 
-// Holds reports whether the victim makes no call in s, and only holds its lease. Its requests are
-// then the library's background renewals.
+// Holds reports whether the victim makes no call in the step, and only holds its lease. The
+// victim's requests are then the library's background renewals.
 func (s Step) Holds() bool { return s.Call == Renewing && s.Repeats }
 
 // CallKind is the kind of call that a step makes. It decides which faults are injected in the step,

@@ -6,44 +6,45 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// A Script names what the clients of a probe do until its fault fires. It is either generated, and
-// then consists of its Calls, or written by hand in package library.
+// A Script names what the clients of a probe do until the probe's fault fires. A generated script
+// consists of its Calls. A hand-written script is code in package library.
 type Script struct {
 	// Name identifies the script. It is also the name of the probe that runs the script without a
 	// fault.
 	Name string
-	// Title is the subject of the title of a finding that needs no fault: "A long hold" in "A long
-	// hold gives two holders". It is empty for a generated script.
+	// Title begins the title of a finding that the script shows without a fault. For example, "A
+	// long hold" begins "A long hold gives two holders". Title is empty for a generated script.
 	Title string
-	// Calls are the calls of a generated script. For a hand-written script, they are a short
-	// sequence that does in brief what the script does at length. Once a part of that sequence has
-	// shown a bug, the script is skipped, because it would show the same bug again.
+	// Calls are the calls of a generated script. For a hand-written script, Calls is a short
+	// sequence that resembles the script. If some of those calls have already shown a bug in
+	// another probe, the hand-written script is skipped, because it would show the same bug again.
 	Calls Sequence
 }
 
-// The names of the hand-written scripts. The first six measure the lock. The others need more time
-// or more calls than a generated sequence has.
+// The names of the hand-written scripts. The first six, Once to Threads, measure the lock's
+// profile. The remaining scripts need more time or more calls than a generated sequence has.
 const (
-	// Once acquires the lock once, which shows the validity that a lease reports.
+	// Once acquires the lock once, which shows for how long a new lease claims to be valid.
 	Once = "once"
 	// Waiter hands the lock to a waiting client, which shows how long a hand-off takes.
 	Waiter = "wait"
-	// Hold holds the lock for several leases, which shows whether and how often it is renewed.
+	// Hold holds the lock for several times the length of a lease, which shows whether and how
+	// often the lease is renewed.
 	Hold = "hold"
 	// Crashed lets a holder crash, which shows how long a takeover takes.
 	Crashed = "expiry"
-	// Idle leaves a client idle between two turns, which shows the requests that it sends without a
-	// lease.
+	// Idle leaves a client idle between two turns, which shows the requests that a client sends
+	// while it has no lease.
 	Idle = "idle"
 	// Threads lets two threads of one client acquire the lock, which shows whether they exclude
 	// each other.
 	Threads = "threads"
-	// Marathon is like Hold, for many more leases.
+	// Marathon is like Hold, but holds the lock for much longer.
 	Marathon = "marathon"
 	// MarathonCrash lets a holder crash after as long a hold as that of Marathon.
 	MarathonCrash = "marathon-crash"
 	// LongWait keeps a client waiting for longer than a lease lasts, and then tests the lease that
-	// it gets.
+	// the client gets.
 	LongWait = "long-wait"
 	// Burst lets three clients take turns as fast as they can, with blocking acquires.
 	Burst = "burst"
@@ -74,9 +75,9 @@ var Scripts = sync.OnceValue(func() []Script {
 	}
 })
 
-// Suits reports whether s makes sense for a lock that declares the contract c, and was measured as
-// m. For example, a very long hold needs a lease that is renewed, and a takeover needs one that
-// expires.
+// Suits reports whether the script makes sense for a lock with the declared contract c and the
+// measured profile m. For example, a very long hold needs a lease that is renewed, and a takeover
+// needs a lease that expires.
 func (s Script) Suits(c history.Contract, m history.Profile) bool {
 	switch s.Name {
 	case Crashed:
