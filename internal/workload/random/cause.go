@@ -1,8 +1,9 @@
 package random
 
-// This file finds the cause of a violation of mutual exclusion in a simulated run, from the writes
-// that the simulated store applied. Of the two clients whose holds overlap, "the holder" had the
-// lock first, and "the next holder" was granted the lock while the holder still relied on it.
+// This file finds the cause of a violation of mutual exclusion in a simulated run. It does so by
+// examining the writes that the simulated store applied. Of the two clients whose holds overlap,
+// "the holder" had the lock first. "The next holder" was granted the lock while the holder still
+// relied on its own lease.
 
 import (
 	"slices"
@@ -16,8 +17,8 @@ import (
 )
 
 // These are values of executor.Result.Cause. The list is not complete, because describeOverwrite
-// composes further texts. It also composes CauseOverwritten and CauseLateRemoval, which are named
-// here so that other packages can compare a cause with them.
+// builds further texts from parts. CauseOverwritten and CauseLateRemoval are two of the texts that
+// describeOverwrite builds. They have names so that other packages can compare a cause with them.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
@@ -31,11 +32,12 @@ const (
 )
 
 // cause returns a clause that says how the next holder got the lock while the holder still had it.
-// writes are the writes that the store applied during the run r, in order. cause returns "" if r's
-// violation is not one of mutual exclusion, or if the writes do not single out one explanation.
+// The argument writes lists the writes that the store applied during the run r, in order. cause
+// returns "" if r's violation is not one of mutual exclusion, or if the writes do not single out
+// one explanation.
 //
-// It finds the write with which each of the two clients acquired the lock, and then looks at what
-// happened to the record from the first of these writes on:
+// cause finds the write with which each of the two clients acquired the lock. It then follows the
+// changes of the record, beginning with the earlier of those two writes:
 //
 //	holder       -- writes the record -- holds ------------------------------
 //	any client                   -- changes the record: the cause
@@ -43,8 +45,8 @@ const (
 func cause(r *executor.Result, writes []sim.Write) string {
 	p := r.Violated()
 	// The writes explain nothing if the store broke its own guarantees, because such a store
-	// changes records without a write. Nor do they for a semaphore, where a second holder is
-	// normal.
+	// changes records without a write. They also explain nothing for a semaphore, where a second
+	// holder is normal.
 	traceable := len(writes) > 0 && !r.Params.StoreContractBroken && r.Params.Promises.Holders <= 1
 	if !traceable || p == nil || p.Name != verdict.MutualExclusion {
 		return ""
@@ -56,15 +58,17 @@ func cause(r *executor.Result, writes []sim.Write) string {
 	}
 	first, second := grants[0], grants[len(grants)-1]
 	if r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
-		// The overlap began when an ended lease became valid again, and not with a grant. Or both
-		// grants belong to one client, so that their writes cannot be told apart.
+		// Give up in two cases. Either the overlap did not begin with a grant, but when an ended
+		// lease became valid again. Or both grants belong to one client, so that their writes
+		// cannot be told apart.
 		return ""
 	}
 	if end := slices.IndexFunc(writes, func(w sim.Write) bool { return int64(w.At) > p.At }); end >= 0 {
 		writes = writes[:end]
 	}
-	// Find the write with which each client acquired the lock. wrote has their indexes in writes,
-	// with -1 for a client that wrote only to other keys, or only after its grant.
+	// Find the write with which each client acquired the lock. The slice wrote gets the index of
+	// each such write. The index is -1 for a client that wrote only to other keys, or only after
+	// its grant.
 	var wrote []int
 	for _, grant := range []int{first, second} {
 		e := &r.History[grant]
@@ -82,9 +86,9 @@ func cause(r *executor.Result, writes []sim.Write) string {
 	return causeAfter(r, writes[held:], writes[took])
 }
 
-// causeAfter follows the lock's record through writes, and returns the cause or "". writes[0] is
-// the write with which the holder acquired the lock, and took is the write with which the next
-// holder did.
+// causeAfter follows the lock's record through the given writes, and returns the cause or "". The
+// first of the writes is the one with which the holder acquired the lock. The argument took is the
+// write with which the next holder acquired it.
 //
 // The content of a record is not known here. A conditional write may have ended the holder's lease,
 // or may only have added a waiter to the record. So causeAfter blames a write only if no earlier
@@ -95,8 +99,9 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
 	// end is the earliest time at which the holder's lease may run out, given its writes so far.
 	end := writes[0].Sent + lease
-	// others are the changes of the record so far that may or may not have ended the lease: the
-	// conditional writes of other clients, and the store's expiries before end.
+	// The slice others collects the changes of the record that may or may not have ended the lease.
+	// Those are the conditional writes of other clients, and any expiry of the record in the store
+	// before the lease could have run out.
 	var others []sim.Write
 	found := "" // the cause so far; a later change of the record may put it in doubt again
 	for i, w := range writes {
@@ -125,21 +130,24 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			}
 			return describeOverwrite(w, holder, took.Client)
 		case w != took:
-			// This change may have ended the lease, so the cause is open again.
+			// This change may have ended the lease, so a cause that was found earlier is no longer
+			// certain.
 			others = append(others, w)
 			found = ""
 		case w.At >= end:
-			// In this case and the following ones, w is took. Here it came after the lease had run
-			// out, so the holder is to blame for still relying on the lease.
+			// In this case and the following ones, w is the write with which the next holder
+			// acquired the lock. Here w came after the holder's lease had run out, so the holder is
+			// to blame for still relying on the lease.
 			return overstayed(r, holder, end)
 		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }):
-			// The lease was still running, and only the next holder has changed the record. Its
-			// earlier writes do not matter, because it may have joined the queue of waiters first.
+			// The lease was still running, and only the next holder has changed the record. The
+			// next holder's earlier writes do not matter, because they may only have put it in the
+			// queue of waiters.
 			others = append(others, w)
 			found = CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1]:
-			// A third client made the only other change, right before took. That change is the
-			// cause if it was a release, and the holder had been granted the lock by then.
+			// A third client made the only other change, right before w. That change is the cause
+			// if it was a release, and if the holder had already been granted the lock.
 			if releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
 				found = CauseOldRelease
 			}
@@ -149,14 +157,14 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 }
 
 // overstayed returns the cause for a holder that still relied on its lease after the lease had run
-// out at the time end. The cause says so if a fault had suspended or paused the holder at that
-// time.
+// out. The argument end is the time at which it ran out. If a fault had suspended or paused the
+// holder at that time, the cause names the fault.
 func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	found := CauseOverstayed
 	for _, x := range r.Firings {
 		switch f := x.Fault; {
 		case f.Target != holder || x.At > end || x.Until < end:
-			// The fault hit another client, or was not active at the time end.
+			// The fault hit another client, or was not active when the lease ran out.
 		case f.Effect == fault.Suspend:
 			return CauseSuspended
 		case f.Effect == fault.Pause:
@@ -166,9 +174,9 @@ func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	return found
 }
 
-// grantedBy reports whether the client that made the write w was granted the lock between w and the
-// time at. Until that grant, w may only have put the client in the queue of waiters, and another
-// client's release may be the legitimate hand-off to it.
+// grantedBy reports whether the client that made the write w was granted the lock after w and
+// before the given time. Until that grant, w may only have put the client in the queue of waiters.
+// A release by another client may then be a legitimate hand-off, and not the cause of a violation.
 func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool {
 		isGrant := e.Op == history.OpAcquire && e.Phase == history.OK
@@ -178,10 +186,10 @@ func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	})
 }
 
-// releasing reports whether the write w must be part of a release of the lock by a writer. That is
-// so if, when w was sent, its client had such a release in progress and no acquire of the same
-// lock. It returns false for a late write, one whose caller had given up or crashed before it was
-// applied.
+// releasing reports whether the write w is certainly part of the release of an exclusive lease.
+// That is so if, when w was sent, its client had such a release in progress and no acquire of the
+// same lock. The result is false for a late write, which is one that the store applied after its
+// caller had given up or crashed.
 func releasing(h history.Events, w sim.Write) bool {
 	// Replay the client's events up to the time at which w was sent.
 	release := false // whether a writer's release is in progress
@@ -207,7 +215,8 @@ func releasing(h history.Events, w sim.Write) bool {
 }
 
 // describeOverwrite returns the cause for w, a removal or an unconditional write that destroyed the
-// holder's record. holder and second are the clients that are the holder and the next holder.
+// holder's record. The argument holder is the index of the holder, and the argument second is the
+// index of the next holder.
 func describeOverwrite(w sim.Write, holder, second int) string {
 	who := "a third client"
 	switch w.Client {
@@ -237,7 +246,8 @@ func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
 	return -1
 }
 
-// invokeOf returns the time, in nanoseconds, of the invoke of the acquire that ended with event i.
+// invokeOf returns the time, in nanoseconds, at which an acquire began. i is the index of the event
+// that ended the acquire.
 func invokeOf(h history.Events, i int) int64 {
 	for j := i; j >= 0; j-- {
 		if h[j].Process == h[i].Process && h[j].Op == history.OpAcquire && h[j].Phase == history.Invoke {

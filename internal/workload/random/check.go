@@ -19,23 +19,24 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// APIContract is the name of a property that a simulated subject checks itself: that its calls do
-// what its API documents. The subject reports those checks through [subjects.Oracle]. Other
-// subjects do not have the property. Unlike the other properties, it cannot be checked again from a
-// saved history.
+// APIContract is the name of the property that the subject's calls do what its API documents. The
+// subject checks the property itself, in the simulator, and reports its checks through
+// [subjects.Oracle]. A subject that does not use the oracle does not have the property. Unlike the
+// other properties, this one cannot be checked again from a saved history.
 const APIContract = "api-contract"
 
-// check sets the Verdict and the Coverage of r, a run of subject. A promised property that this run
-// could not check gets the result n/a, with the reason from r.Unchecked.
+// check sets the fields Verdict and Coverage of r, which is a run of the given subject. If the
+// subject promises a property that this run could not check, the property gets the verdict "not
+// applicable", with the reason from r.Unchecked.
 func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
 	if r.Interrupted && r.Verdict.Verdict == verdict.OK {
 		r.Verdict.Verdict = verdict.Unknown // the part that was not run might have failed
 	}
-	// The history has the renewals of an external subject only if its adapter reports them. If it
-	// reports none, the property renewal-off would pass even for a lock that renews when told not
-	// to.
+	// The history has the renewals of an external subject only if its adapter reports them. If the
+	// adapter reports none, the property renewal-off would pass even for a lock that renews a lease
+	// when told not to. So mark the property as unchecked.
 	if off, _ := r.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK &&
 		world.External(subject) && !reportsRenewals(r.History) {
 		r.Unchecked[verdict.RenewalOff] = "the lock reports no renewals"
@@ -74,8 +75,8 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 }
 
 // innermostFrame returns "in " and the name of the function in which the subject is probably stuck.
-// stack is a dump of goroutine stacks. It picks the first function whose package path has a slash,
-// which skips the frames of packages such as runtime, sync and time.
+// The argument is a dump of goroutine stacks. innermostFrame picks the first function whose package
+// path has a slash, which skips the frames of packages such as runtime, sync and time.
 func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)
@@ -91,8 +92,8 @@ func innermostFrame(stack string) string {
 }
 
 // addAPIContract adds the property APIContract to r's verdict, from the checks that the subject has
-// reported in r.Oracle. It also appends the features of the run, which are the options that the
-// subject had turned on, to the detail of every violation.
+// reported in r.Oracle. It also appends the run's features to the detail of every violation. The
+// features are the options of the subject that the run turned on.
 func addAPIContract(r *executor.Result) {
 	k := r.Oracle
 	p := verdict.Property{
@@ -123,9 +124,10 @@ func addAPIContract(r *executor.Result) {
 	}
 }
 
-// lastEventOf returns a slice with the index of the client's last event up to the time at, in
-// nanoseconds, or nil if there is no such event. Faults and changes of the record from outside are
-// skipped, because they are not something that the client did.
+// lastEventOf finds the client's last event that is no later than the given time, which is in
+// nanoseconds. It returns a slice with the index of that event, or nil if there is no such event.
+// Faults and changes of the record from outside are skipped, because they are not something that
+// the client did.
 func lastEventOf(h history.Events, client int, at int64) []int {
 	for i := len(h) - 1; i >= 0; i-- {
 		ofClient := h[i].Op != history.OpTamper && h[i].Op != history.OpFault

@@ -1,14 +1,14 @@
 // Package random plays and checks random runs. In a random run, clients contend for locks, hold
 // them, access the resource that a lock protects, and release the locks or let them expire.
-// Meanwhile the executor injects the faults of the scenario's plan. The run ends with a phase
+// Meanwhile the executor injects the faults of the scenario's plan. The run ends with a period
 // without faults, in which the locks must be granted again. A run takes place either in the
 // simulator, where it can be repeated exactly, or live, in real time.
 //
-// Start with [Run] in random.go. workload.go has what the clients do, and prologue.go the fixed
-// script with which a live run begins. check.go gives a run its verdict, cause.go finds out how two
+// Start with [Run] in random.go. workload.go has what the clients do, and prologue.go has the fixed
+// calls with which a live run begins. check.go gives a run its verdict, cause.go finds out how two
 // clients came to hold a lock at once, and setup.go tells a wrong set-up from a bug in the lock.
-// Package explore/search builds on this package: it runs many seeds, which is called a campaign, and
-// shrinks a scenario that fails.
+// Package explore/search builds on this package. It runs a scenario with many seeds, which is
+// called a campaign, and shrinks a scenario that fails.
 //
 // # Terms
 //
@@ -17,11 +17,11 @@
 //   - A writer holds a lock in exclusive mode, and a reader in shared mode.
 //   - The record of a lock is its entry in the store.
 //   - A behavior is a way in which one client departs from the usual turns; see [scenario.Behavior].
-//   - A program is a subject whose clients are separate processes, which the executor queries about
-//     their leases. An external subject is a program, or a library that connects to the server by
-//     itself.
+//   - A program is a subject whose clients run in separate processes. The executor knows the state
+//     of a program's lease only from the program's messages. An external subject is a program, or a
+//     library that connects to the server by itself.
 //   - In a live run, each client reaches the server through a proxy, which injects the network
-//     faults. A lock that connects in another way bypasses its proxy.
+//     faults. If a lock connects to the server in another way, it is said to bypass its proxy.
 //   - True time is the time since the start of the run. A client's own clock may differ from it,
 //     because faults make clocks drift or jump.
 //

@@ -1,7 +1,8 @@
 package random
 
-// This file plays the prologue, a fixed script on lock 0 with which a live run begins. A live run
-// is too short to leave the basic cases to chance, so the prologue brings them about:
+// This file plays the prologue, a fixed series of calls with which a live run begins. All of the
+// calls are on lock 0, the first of the run's locks. A live run is too short to leave the basic
+// cases to chance, so the prologue brings them about:
 //
 //   1. c0 acquires and releases the lock, and c1 takes the free lock.
 //   2. c0 waits for the lock, and c1 hands it off.
@@ -24,8 +25,9 @@ import (
 )
 
 // warmUp lets c0 and c1 each acquire and release a lock of their own, so that both are started and
-// connected. It ignores the error that a client bypassed its proxy, because that matters only if
-// the plan has faults that need a proxy. player.explain checks for that after the run.
+// connected. It ignores executor.ErrBypassed, which says that a client did not connect through its
+// proxy. A bypass matters only if the plan has faults that need a proxy, and player.explain checks
+// for that case after the run.
 func warmUp(d *executor.Driver) error {
 	if err := d.WarmUp(0, 0, 1); !errors.Is(err, executor.ErrBypassed) {
 		return err
@@ -36,12 +38,13 @@ func warmUp(d *executor.Driver) error {
 // acquireTimeout returns how long the prologue waits for a lock that is free, or soon will be.
 func (g *generator) acquireTimeout() time.Duration { return limits.StartupTime + 2*g.scenario.TTL.D() }
 
-// playPrologue plays the prologue until the long hold begins. It then leaves c0 and c1 to play the
-// rest on their own goroutines, after which both go on with the random workload.
+// playPrologue plays the prologue until the long hold begins. It then returns, while c0 and c1 play
+// the rest of the prologue on their own goroutines. Afterwards both clients go on with the random
+// workload.
 //
-// holds reports whether c0 was granted the lock for the long hold. If not, both clients start the
-// random workload at once. bypassed reports whether c0 got that grant without sending anything
-// through its proxy.
+// The first result reports whether c0 was granted the lock for the long hold. If not, both clients
+// start the random workload at once. The second result reports whether c0 got that grant without
+// sending anything through its proxy.
 func (g *generator) playPrologue() (holds, bypassed bool) {
 	name := g.locks[0]
 	limit := g.acquireTimeout()
@@ -55,7 +58,8 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 	_ = first.Release(limit)
 	second := g.takeReleasedLock()
 
-	// c0 asks again, and has time to begin waiting before c1 hands the lock off.
+	// c0 begins another acquire. The sleep gives c0 time to become a waiter before c1 hands the
+	// lock off.
 	long := g.Acquire(0, name)
 	g.Sleep(ttl / 4)
 	_ = second.Release(limit)
@@ -79,8 +83,9 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 // blocking acquire.
 func (g *generator) takeReleasedLock() *executor.Acquisition {
 	if g.promises.GrantsFree {
-		// The sleeps keep other calls away from the try. The checker excuses a refusal if any other
-		// call overlaps the try, even if they only share a timestamp.
+		// The sleeps separate the try from the calls before and after it. If another call
+		// overlapped the try, even by only sharing a timestamp, the checker would excuse a refusal,
+		// and the try would test nothing.
 		g.Sleep(time.Millisecond)
 		try := g.Start(1, g.locks[0], subject.Options{Try: true})
 		g.Until(g.acquireTimeout(), func() bool { return try.Status().State != executor.Waiting })
@@ -94,9 +99,9 @@ func (g *generator) takeReleasedLock() *executor.Acquisition {
 	return a
 }
 
-// workAfter starts a worker on the client that first runs part, the client's part in the prologue,
-// and then the random workload. If the client crashes and restarts, it goes straight to the
-// workload.
+// workAfter makes the client run the given function, which is the client's part in the prologue,
+// and then the random workload. If the client crashes and restarts, it skips the function and goes
+// straight to the workload.
 func (g *generator) workAfter(client int, part func(*worker)) {
 	var begun atomic.Bool
 	g.Always(client, func(ctx context.Context, c *call.Client) {
@@ -108,8 +113,8 @@ func (g *generator) workAfter(client int, part func(*worker)) {
 }
 
 // holdLong is c0's part in the prologue. c0 holds g, its grant of lock 0, until the long hold is
-// over or a fault ends the lease. A lease that has ended is released late, if the prologue has time
-// for that.
+// over or a fault ends the lease. If the lease has ended and Prologue.ReleaseFor is not zero, c0
+// releases the lease late (see releaseLate). Otherwise c0 releases it at once.
 func (w *worker) holdLong(g *call.Grant) {
 	p := w.scenario.Prologue
 	until := max(w.Now()+p.HoldFor.D(), p.HoldEnd())
@@ -126,20 +131,23 @@ func (w *worker) holdLong(g *call.Grant) {
 	}
 }
 
-// releaseLate releases g, a lease of lock 0 that has already ended, to test that a late release
-// does not free the lock of the next holder. It releases just after another client was granted the
-// lock, or at the true time to if none was. from is the true time at which the fault that cut c0
-// off ends.
+// releaseLate releases g, a lease of lock 0 that has already ended. That tests that a late release
+// does not free the lock of the next holder.
+//
+// The arguments from and to are true times. The first is the end of the fault that cut c0 off, and
+// the second is a deadline. releaseLate releases just after another client has been granted the
+// lock, or at the deadline if no client has been.
 //
 // Afterwards c0 tries to acquire the lock. If the release has wrongly freed the lock, the try
 // succeeds, and the history shows two holders. The wait before the release also tests the loss
-// signal: a signal that never comes is overdue by then.
+// signal. If the lock has not signaled the loss by the end of that wait, the checker can tell that
+// the signal is overdue.
 func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	// Wait for the end of the fault, and then give the client time to reconnect.
 	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil {
 		return
 	}
-	// Wait for a new holder, which clears overdue in worker.use.
+	// Set the flag overdue, and wait until a new holder clears it in worker.use.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return
@@ -152,9 +160,9 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	}
 }
 
-// letExpire acquires lock 0 without automatic renewal, holds it until the lease expires, and
-// abandons it, so that another client has to take it over. A lease that does not expire is
-// released.
+// letExpire acquires lock 0 without automatic renewal, and holds the lock until the lease expires.
+// It then abandons the lease (see worker.abandon), so that another client has to take the lock
+// over. If the lease has not expired after two ttls, letExpire releases it.
 func (w *worker) letExpire() {
 	g := w.insist(subject.Options{NoRenewal: true, WaitLimit: w.acquireTimeout()})
 	if g == nil {
@@ -169,8 +177,8 @@ func (w *worker) letExpire() {
 }
 
 // contend is c1's part in the prologue. c1 waits for lock 0 during the long hold of c0, and then
-// holds the lock for a short while. If the run has readers, c1 acquires the lock as a reader and
-// holds it for longer than one ttl, so that a reader's lease has to be renewed too.
+// holds the lock for a short while. If the run uses shared mode, c1 acquires the lock as a reader
+// and holds it for longer than one ttl, so that a reader's lease has to be renewed too.
 func (w *worker) contend() {
 	hold := w.ttl / 2
 	if w.scenario.Readers {
@@ -183,8 +191,8 @@ func (w *worker) contend() {
 }
 
 // insist acquires lock 0 with the options o. After a failed acquire it sleeps for one polling
-// interval and asks again, until o.WaitLimit has passed in total. It returns nil if the lock was
-// not granted.
+// interval and acquires again, until o.WaitLimit has passed in total. It returns nil if the lock
+// was not granted.
 func (w *worker) insist(o subject.Options) *call.Grant {
 	for deadline := w.rt.Now() + o.WaitLimit; ; {
 		g := w.acquire(0, o)

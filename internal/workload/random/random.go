@@ -21,8 +21,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Run runs the scenario s with subject, checks the history, and explains any violation (see
-// [Explain]). backends must contain the scenario's backend, unless that is scenario.BackendSim.
+// Run runs the scenario s with the given subject, checks the history, and explains any violation
+// (see [Explain]). backends must contain the scenario's backend, unless that is
+// scenario.BackendSim.
 //
 // If ctx ends during the run, Run returns a result with Interrupted set, and no error. If the
 // adapter or the settings do not fit the lock, the error wraps executor.ErrSetup (see
@@ -35,9 +36,10 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		// Seeded below needs the scenario with the variant that the run has drawn for it. The
-		// scenario of a live result would not do, because its faults may have been delayed, and so
-		// differ from what the seed gives.
+		// The call of Seeded below compares s with what the seed gives, so s must include the
+		// variant that the run has drawn. A live run has no variant, and keeps the original s. The
+		// scenario in a live result would not match the seed, because its faults may have been
+		// delayed.
 		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
@@ -47,12 +49,13 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	return Explain(ctx, subject, r), nil
 }
 
-// Explain returns a result like r whose Requests are the requests that led to the violation. A
-// simulated run does not log requests by default, because that is slow, so Explain simulates r's
-// scenario again with logging.
+// Explain returns a result like r, with the requests that led to r's violation in the field
+// Requests. A simulated run does not log requests by default, because that is slow. So Explain
+// simulates r's scenario again with logging.
 //
-// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly: it was
-// live, got stuck or was interrupted, or the second run has another trace hash.
+// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly. A run
+// cannot be repeated if it was live, got stuck or was interrupted, or if the second simulation has
+// a different trace hash.
 func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) *executor.Result {
 	repeatable := scenario.Simulated(r.Scenario.Backend) && r.Stuck == "" && !r.Interrupted
 	if !repeatable || r.Violated() == nil {
@@ -67,8 +70,9 @@ func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) 
 }
 
 // A Runner runs scenarios and checks their histories. Unlike the function [Run], it makes no
-// further runs to look for set-up errors or to explain a violation, so it suits callers that run
-// many scenarios. The zero value can run scenarios whose backend is scenario.BackendSim.
+// further runs to look for set-up errors or to explain a violation. A Runner therefore suits
+// callers that run many scenarios. The zero value can run scenarios whose backend is
+// scenario.BackendSim.
 type Runner struct {
 	// Backends must contain the backend of each scenario, unless that is scenario.BackendSim.
 	Backends []backend.Kind
@@ -76,13 +80,14 @@ type Runner struct {
 	// simulator before it counts as stuck. Zero selects the default of sim.Config.
 	StuckAfter time.Duration
 	// LogRequests makes a simulated run log its requests, so that a result with a violation has
-	// Requests. Logging slows the simulation. A live run has its requests in any case.
+	// Requests. Logging slows the simulation. A live run logs its requests whether or not
+	// LogRequests is set.
 	LogRequests bool
 }
 
-// Run runs the scenario s with subject, in the simulator or live as its backend requires, and
-// checks the history. A subject that gets stuck in the simulator yields a result with a violation,
-// not an error.
+// Run runs the scenario s with the given subject, in the simulator or live as its backend requires,
+// and checks the history. A subject that gets stuck in the simulator yields a result with a
+// violation, not an error.
 func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
 	if s.Kind.IsProbe() {
 		return nil, errors.New("the scenario is a probe, which package explore runs")
@@ -91,8 +96,8 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		return nil, err
 	}
 	began := time.Now()
-	// Complete the scenario. Its variant is the details of the simulated store and clients, which
-	// are drawn from the seed. Its features are the options of the subject that this run turns on.
+	// Draw the scenario's variant, which says how the simulated store and network behave. Then
+	// apply the scenario's features, which are the options of the subject that this run turns on.
 	s = s.WithVariant(subject)
 	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
 	p := &player{generator: generator{
@@ -110,8 +115,9 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	lab := executor.Lab{Backends: rn.Backends, StuckAfter: rn.StuckAfter}
 	switch err := errors.Join(lab.Run(ctx, spec), lab.Close()); {
 	case errors.Is(err, sim.ErrStuck) && p.Driver != nil:
-		// The subject got stuck after play had begun, so play has recorded no result. This is a bug
-		// in the lock. It is reported as a violation, because an error would end a whole campaign.
+		// The subject got stuck while p.play was running, so p.play never recorded a result.
+		// Getting stuck is a bug in the lock. It is reported as a violation and not as an error,
+		// because an error would end a whole campaign.
 		p.result = p.Record(0, p.locks, true)
 		p.result.Stuck = err.Error()
 	case err != nil && (ctx.Err() == nil || p.result == nil):
@@ -130,7 +136,7 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	return r, nil
 }
 
-// A player leads one random run through its phases, and keeps what the run has shown.
+// A player directs one random run from start to end, and keeps what the run has shown.
 type player struct {
 	generator
 	// result is the recorded run, or nil until the run has ended.
@@ -138,16 +144,17 @@ type player struct {
 	// facts are what the simulator or the live world saw beyond the history, such as the store's
 	// writes.
 	facts world.Facts
-	// missed means that the run has a prologue, but c0 was not granted the lock for its long hold.
+	// missed means that the run has a prologue, but c0 was not granted the lock for the prologue's
+	// long hold (see prologue.go).
 	missed bool
-	// bypassed means that c0 was granted the lock for that hold without sending anything through
-	// its proxy.
+	// bypassed means that c0 was granted the lock for the long hold without sending anything
+	// through its proxy.
 	bypassed bool
 }
 
-// play is the script that the executor runs. It plays the prologue, if the scenario has one, starts
-// the random workload, injects the faults, waits out the phase without faults, and records the
-// result.
+// play is the function that the executor calls to direct the run. It plays the prologue, if the
+// scenario has one. It then starts the clients' random turns, injects the faults, waits for the
+// final period without faults to end, and records the result.
 func (p *player) play(d *executor.Driver) error {
 	p.Driver = d
 	s := p.scenario
@@ -162,7 +169,7 @@ func (p *player) play(d *executor.Driver) error {
 		p.bypassed = bypassed
 		started = 2
 		// If the long hold begins late, for example because the clients were slow to start, all
-		// faults are delayed by as much. The result gets a scenario with the times that applied.
+		// faults are delayed by as much. The scenario in the result has the delayed times.
 		delay = max(0, d.Now().Round(time.Millisecond)-s.Prologue.HoldAt.D())
 		s = s.DelayPrologue(delay)
 	}
@@ -170,8 +177,9 @@ func (p *player) play(d *executor.Driver) error {
 		d.Always(client, p.work)
 	}
 	healed := d.PlayPlan(delay)
-	// Let the clients go on for the length of the phase without faults. The condition is never
-	// true, so Await is a sleep that does not count the time in which the host stalls.
+	// Let the clients go on for the final period without faults. The condition is never true, so
+	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
+	// stalls.
 	d.Await(healed+s.Length()-s.HealAt()-d.Now(), func() bool { return false })
 	p.result = d.Record(0, p.locks, false)
 	p.facts = d.World().Facts()
@@ -179,17 +187,17 @@ func (p *player) play(d *executor.Driver) error {
 	return nil
 }
 
-// explain adds to the checked result r what the history alone does not show: that the prologue
-// missed its long hold, that the lock bypassed its proxies, and the cause of a violation with the
-// requests that led to it.
+// explain adds to the checked result r what the history alone does not show. It notes whether c0
+// failed to get the lock for the prologue's long hold, and whether the lock bypassed its proxies.
+// If r has a violation, it adds the cause and the requests that led to the violation.
 func (p *player) explain(r *executor.Result) {
 	if p.missed && r.Verdict.Verdict == verdict.OK {
 		override(r, verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
-	// Bypassing the proxies matters only if the plan has a fault that a proxy injects. A lock has
-	// bypassed them if c0 was granted its long hold without sending anything through its proxy, or
-	// if there were grants although no client ever used its proxy.
+	// Bypassing the proxies matters only if the plan has a fault that a proxy injects. There are
+	// two signs of a bypass: c0 was granted its long hold without sending anything through its
+	// proxy, or there were grants although no client ever used its proxy.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
 		group := faulttable.Describe(f.Effect).Group
 		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide
@@ -201,14 +209,15 @@ func (p *player) explain(r *executor.Result) {
 	r.Requests = requestsLeadingTo(r, p.World().Mask)
 }
 
-// maxLeadingRequests is the most requests that the result of a random run keeps. A library that
-// polls without a pause sends far more requests than the report of a violation can use.
+// maxLeadingRequests is the greatest number of requests that the result of a random run keeps. A
+// library that polls in a tight loop sends far more requests than the report of a violation can
+// use.
 const maxLeadingRequests = 5000
 
 // requestsLeadingTo returns the last requests that were sent up to the time of r's violation, or
-// nil if r has no violation. It leaves out requests that only maintain a connection, and applies
-// redact to the others, to remove credentials from their text and replies. It modifies r.Requests
-// in place.
+// nil if r has no violation. It leaves out requests that only maintain a connection. It passes the
+// text and the reply of each remaining request through the function redact, which removes
+// credentials. It modifies r.Requests in place.
 func requestsLeadingTo(r *executor.Result, redact func(string) string) []wire.Request {
 	p := r.Violated()
 	if p == nil {

@@ -2,8 +2,8 @@ package random
 
 // This file tells a wrong set-up from a bug in the lock. For example, if an adapter does not pass
 // the ttl to its library, takeovers are slow and the lock seems stuck, although the library is
-// correct. A suspicion of this kind is tested with a control run: a short run with two clients and
-// one lock, whose only fault is a crash of the holder.
+// correct. If a run suggests such a mistake, a control run tests the suspicion. A control run is a
+// short run with two clients and one lock, and its only fault is a crash of the holder.
 
 import (
 	"context"
@@ -24,18 +24,22 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxFixedLease is how long a control run waits for a takeover. It covers a library that ignores
-// the ttl and uses its own default lease, because such defaults are a minute or less.
+// maxFixedLease is how long a control run waits for a takeover. It is long enough for a library
+// that ignores the ttl and uses its own default lease, because such defaults are a minute or less.
 const maxFixedLease = 70 * time.Second
 
 // CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
-// the adapter or the settings, and not by the lock. Otherwise it returns nil. Where a symptom could
-// also be a bug in the lock, CheckSetup makes control runs on backends to find out which it is.
+// the adapter or the settings, and not by the lock. Otherwise it returns nil. If a symptom could
+// come from either the set-up or the lock, CheckSetup makes control runs to find out which. The
+// argument backends must contain the scenario's backend, as for [Run].
 //
-// properties are the results of r or, if r is one run of a campaign over many seeds, of the whole
-// campaign. If they include a violation of safety, CheckSetup returns nil, so that a set-up error
-// never hides two concurrent holders. The one exception is a violation of lock-linearizability
-// alone, by a lock that promises a longer lease than the ttl.
+// The argument properties has the verdict for each property. The verdicts are those of r or, if r
+// is one run of a campaign, those of the whole campaign.
+//
+// If a safety property is violated, CheckSetup returns nil, so that a set-up error never hides two
+// concurrent holders. There is one exception: the lock promises a longer lease than the ttl, and
+// lock-linearizability is the only violated safety property. The wrong promise explains that
+// violation, so it is a set-up error.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
@@ -69,8 +73,9 @@ func CheckSetup(
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that Lockproof gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
-		// Nothing worked. The warm-up of a control run fails with a set-up error if the lock cannot
-		// be acquired and released even without faults.
+		// The lock was never granted, or never released successfully. The warm-up of a control run
+		// fails with a set-up error if the lock cannot be acquired and released even without
+		// faults.
 		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
 			return err
 		}
@@ -104,7 +109,8 @@ func noTakeoverInPrologue(r *executor.Result) bool {
 }
 
 // noReleaseSucceeds reports whether at least one release in h returned, and none succeeded. It
-// ignores the releases that only record the effect of closing a client.
+// ignores a release that the client did not call, and that is in the history only because closing
+// the client freed the lock.
 func noReleaseSucceeds(h history.Events) (failed bool) {
 	for _, e := range h {
 		if e.Op != history.OpRelease || e.Phase == history.Invoke || e.Detail == call.ByClose {
@@ -127,21 +133,22 @@ type controlRunner struct {
 }
 
 // fixedLease returns a set-up error if the length of the subject's lease does not follow the ttl.
-// bound is the longest time for a takeover that the property progress allows.
+// The argument bound is the longest time that a takeover may need without violating the property
+// "progress".
 //
-// It measures a takeover with the scenario's ttl. If that takes longer than bound, it measures
-// again with twice the ttl. A takeover that is about as slow as before shows that the library
-// ignores the ttl. If the time grows with the ttl, or no takeover happens at all, the lock is to
-// blame, and fixedLease returns nil.
+// fixedLease measures a takeover with the scenario's ttl. If the takeover exceeds the bound,
+// fixedLease measures again with twice the ttl. A takeover that is about as slow as before shows
+// that the library ignores the ttl. If the time grows with the ttl, or no takeover happens at all,
+// the lock is to blame, and fixedLease returns nil.
 func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
 	first, err := c.run(ctx, ttl, 0, maxFixedLease)
 	if err != nil || first.takeover <= bound {
 		return err
 	}
-	// If the lease ignores the ttl, the second takeover needs as long as the first, and otherwise
-	// twice as long. Stop waiting halfway between the two, so that only a lease that ignores the
-	// ttl is taken over. Without a takeover, second.takeover is 0.
+	// If the lease ignores the ttl, the second takeover needs as long as the first. Otherwise it
+	// needs twice as long. So wait for one and a half times the first takeover, which is long
+	// enough only if the lease ignores the ttl. Without a takeover, second.takeover is 0.
 	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
 	if err != nil || second.takeover <= bound {
 		return err
@@ -177,11 +184,13 @@ type control struct {
 	takeover time.Duration
 }
 
-// run makes a control run with the given ttl. c0 holds a lock for the duration hold while c1 waits
-// for it. Then c0 crashes, and c1 goes on waiting for at most the duration wait.
+// run makes a control run with the given ttl. c0 holds a lock while c1 waits for it. Then c0
+// crashes, and c1 goes on waiting. The argument hold is the time until the crash, and the argument
+// wait limits how long c1 waits after the crash.
 //
-// run returns only errors that wrap executor.ErrSetup. If the control run fails in another way, run
-// returns the zero control and no error, so that the verdict of the original run stands.
+// The only errors that are returned wrap executor.ErrSetup. If the control run fails in another
+// way, the results are the zero control and a nil error, so that the verdict of the original run
+// stands.
 func (c controlRunner) run(ctx context.Context, ttl scenario.Duration, hold, wait time.Duration) (found control, err error) {
 	s := c.scenario
 	s.Clients = 2

@@ -19,8 +19,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// A generator has the state that all clients of one random run share. It embeds the driver of the
-// run, whose Now returns true time.
+// A generator has the state that all clients of one random run share. It embeds the executor's
+// Driver for the run, so the method Now of a generator or a worker returns true time.
 type generator struct {
 	*executor.Driver
 	// scenario is the scenario of the run.
@@ -33,15 +33,15 @@ type generator struct {
 	external bool
 	// locks are the names of the locks. Methods refer to a lock by its index in this slice.
 	locks []string
-	// overdue arranges the late release of the prologue (see releaseLate). c0 sets it when it is
-	// ready to release a lease that has already ended. The next client that is granted lock 0 in an
-	// ordinary turn clears it and holds the lock for one ttl, so that c0 releases while that client
-	// is the holder.
+	// overdue is a flag for the late release in the prologue (see releaseLate). c0 sets the flag
+	// when it is ready to release a lease that has already ended. The next client that is granted
+	// lock 0 in an ordinary turn clears the flag, and holds the lock for one ttl. The release of c0
+	// then arrives while that client is the holder.
 	overdue atomic.Bool
 }
 
-// A worker draws and makes the calls of one goroutine of a client. Its methods run on that
-// goroutine, so the faults of the client apply to them: they read the client's clock, and are
+// A worker draws and makes the calls of one goroutine of a client. The worker's methods run on that
+// goroutine, so the client's faults affect them. The methods read the client's clock, and are
 // paused and killed with the client.
 type worker struct {
 	*generator
@@ -70,8 +70,9 @@ func (g *generator) newWorker(ctx context.Context, c *call.Client) *worker {
 // work runs the random workload on the client c, until the client's process ends.
 func (g *generator) work(ctx context.Context, c *call.Client) {
 	w := g.newWorker(ctx, c)
-	// Some processes use their client from two or three goroutines. That needs the promise
-	// NoRetake, because otherwise one goroutine could be granted a lock that another already holds.
+	// Sometimes the client takes turns from two or three goroutines. That needs the promise
+	// NoRetake, which says that a client is never granted a lock that it already holds. Without the
+	// promise, a correct lock could be granted to two of the goroutines at once.
 	if g.promises.NoRetake && w.kind.Behavior != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
 		for range 1 + c.Choose("parallel/tasks", 2) {
 			w.rt.Go(func() { g.newWorker(ctx, c).loop() })
@@ -80,16 +81,16 @@ func (g *generator) work(ctx context.Context, c *call.Client) {
 	w.loop()
 }
 
-// do makes the call s, and returns the grant if the call yields one. It drops the error, because
-// the outcome is recorded in the history, where the checker judges it.
+// do makes the call that s describes, and returns the grant if the call yields one. It drops the
+// error, because the outcome is recorded in the history, where the checker judges it.
 func (w *worker) do(s call.Invocation) *call.Grant {
 	g, _ := w.thread.Do(w.ctx, s)
 	return g
 }
 
-// duration draws a positive duration below about limit from the named stream. To favor short
-// durations, it first draws the upper bound: 1/9 of limit or 2/9 of limit, each in a quarter of the
-// draws, and otherwise 8/9 of limit.
+// duration draws a positive duration from the named stream. To favor short durations, it first
+// draws an upper bound. The bound is 1/9 of the given limit in a quarter of the draws, 2/9 in
+// another quarter, and 8/9 in the remaining half.
 func (w *worker) duration(stream string, limit time.Duration) time.Duration {
 	scale := []uint64{1, 2, 8, 8}[w.client.Choose(stream+"/scale", 4)]
 	return time.Duration(1 + w.client.Choose(stream, uint64(limit)/9*scale+1))
@@ -119,8 +120,9 @@ func (w *worker) loop() {
 		case scenario.Solitary:
 			turn = w.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
-			// These behaviors are hasty, but only from shortly before the faults end, because their
-			// many turns would take too long to simulate for a whole run.
+			// These behaviors are called hasty, because they take very short turns. The short turns
+			// begin only shortly before the faults end, because so many turns would take too long
+			// to simulate for a whole run.
 			if w.Now() >= w.scenario.HasteAt() {
 				think = w.pace() / 2
 				turn = w.hastyTurn
@@ -136,8 +138,8 @@ func (w *worker) loop() {
 	}
 }
 
-// solitaryTurn is the turn of a client with the behavior Solitary. The client acquires the lock that
-// matches its own index, and holds it for several ttls or until the lease is lost.
+// solitaryTurn is the turn of a client with the behavior Solitary. The client acquires the lock
+// whose index is the client's own index, and holds it for several ttls or until the lease is lost.
 func (w *worker) solitaryTurn() {
 	if g := w.acquire(w.client.Env().Client%len(w.locks), subject.Options{Try: w.client.Role().TryOnly}); g != nil {
 		_ = w.rt.Sleep(g.Lease().Lost(), 2*w.ttl+w.duration("hold", 4*w.ttl))
@@ -146,10 +148,10 @@ func (w *worker) solitaryTurn() {
 }
 
 // pace returns the time scale of hasty turns, the very short turns of some behaviors (see
-// hastyTurn). The scale is about one round trip of the client that is farthest from the store, so
-// that hasty clients change the record during most of that client's round trips. This tests whether
-// a distant client can keep its lease although the record keeps changing between its reads and its
-// writes.
+// hastyTurn). The scale is about one round trip of the client that is farthest from the store.
+// Hasty clients therefore change the lock's record during most of that client's round trips. This
+// tests whether a distant client can keep its lease although the record keeps changing between the
+// client's read and its write.
 func (w *worker) pace() time.Duration {
 	// The pace is at least ttl/shortest, because faster turns would take too long to simulate.
 	const shortest = 50
@@ -183,7 +185,7 @@ func (w *worker) hastyTurn() {
 }
 
 // turn is an ordinary turn: the worker acquires a lock with random options, uses it, and ends the
-// grant. Now and then it closes and reopens the client instead.
+// grant. Now and then the worker instead closes the client's Locker and opens a new one.
 func (w *worker) turn() {
 	if w.chance("close", w.workload.Close) {
 		w.close()
@@ -201,8 +203,8 @@ func (w *worker) turn() {
 	if w.kind.Behavior == scenario.Hurried && !o.Try {
 		o.WaitLimit = w.duration("hurry", w.ttl/2)
 	}
-	// If the lock has a Do method, which acquires, runs a function and releases, some of the turns
-	// without options use that method.
+	// Some locks have a method Do, which acquires the lock, runs a function, and releases the lock.
+	// Use that method for some of the acquires that have no options.
 	_, hasDo := w.client.Locker().(subject.Doer)
 	if o == (subject.Options{}) && w.chance("do", w.workload.Do) && hasDo {
 		s := w.acquireInvocation(i, o)
@@ -213,16 +215,17 @@ func (w *worker) turn() {
 	}
 }
 
-// use holds lock i, which was granted as g with the options o, and then ends the grant: by a
-// release, a downgrade or a crash, or by abandoning the lease after it has expired.
+// The method use holds lock i, for which g is the grant and o has the options of the acquire. It
+// then ends the grant by a release, a downgrade or a crash, or by abandoning the lease after the
+// lease has expired.
 func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
 		hold += w.workload.HoldMax.D()
 	}
 	if i == 0 && w.overdue.Swap(false) {
-		// c0 is waiting for a new holder, to release its ended lease (see releaseLate). Hold the
-		// lock for long enough that the release arrives meanwhile.
+		// c0 has been waiting for a new holder, and will now release its own ended lease (see
+		// releaseLate). Hold the lock for long enough that the release arrives during this hold.
 		hold = w.ttl
 	} else if !o.NoRenewal && w.chance("die", w.workload.Die) {
 		w.holdAndCrash(g, i)
@@ -243,8 +246,8 @@ func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 	}
 }
 
-// acquireInvocation returns the invocation that acquires lock i with the options o. A blocking acquire without
-// a wait limit is sometimes given a random limit.
+// acquireInvocation returns the invocation that acquires lock i with the options o. A blocking
+// acquire without a wait limit is sometimes given a random limit.
 func (w *worker) acquireInvocation(i int, o subject.Options) call.Invocation {
 	if !o.Try && o.WaitLimit == 0 && w.chance("wait-limit", w.workload.WaitLimit) {
 		o.WaitLimit = w.duration("wait-limit/after", 2*w.ttl)
@@ -258,14 +261,15 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 	s := w.acquireInvocation(i, o)
 	switch {
 	case s.WaitLimit > 0 && w.kind.Behavior == scenario.Impatient && w.coin("cancel"):
-		// Cancel the call instead of passing the limit to the lock, as a context's deadline would.
+		// Do not pass the wait limit to the lock. Cancel the call after that time instead, as the
+		// deadline of a context would.
 		s.GiveUpAfter = s.WaitLimit
 		s.WaitLimit = 0
 	case s.WaitLimit == 0 && !s.Try && w.chance("give-up", w.workload.GiveUp):
 		s.GiveUpAfter = w.duration("patience", 2*w.ttl)
-		// A lock that promises Withdraws must undo the write of a canceled acquire. A timer rarely
-		// fires just while that write is on its way, so half of the cancellations are aimed at the
-		// write.
+		// A lock that promises Withdraws must undo the write of a canceled acquire. A cancellation
+		// after a random time rarely comes just while that write is on its way to the store. So
+		// half of the cancellations are timed to come during the write.
 		s.GiveUpAtWrite = w.promises.Withdraws > 0 && w.coin("give-up/at-write")
 	}
 	return w.do(s)
@@ -273,14 +277,15 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 
 // release releases g.
 func (w *worker) release(g *call.Grant) {
-	// Query a program about its lease first. The query blocks while the program is paused, so the
-	// history does not show a release at a time at which the program cannot make one.
+	// If the subject is a program, query it about its lease first. The query blocks while the
+	// program is paused. Without the query, the history could show that a release began during a
+	// pause, when the program cannot make a call.
 	_ = g.Refresh(w.ctx)
 	w.do(call.Invocation{Op: history.OpRelease, Grant: g})
 }
 
-// close closes the client and opens a new one. If the client's role is to exit after a close, its
-// process stays down for a random time.
+// close closes the client's Locker and opens a new one. If the subject asks for its process to exit
+// after a close (Role.ExitAfterClose), the client stays down for a random time in between.
 func (w *worker) close() {
 	s := call.Invocation{Op: history.OpClose}
 	if w.client.Role().ExitAfterClose {
@@ -301,9 +306,11 @@ func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	}
 }
 
-// abandon leaves g, a lease that has ended for its holder, for other clients to take over, without
-// releasing it. The lease of an external subject is released after all, one ttl later, because a
-// library may keep a local mutex or a thread until the release.
+// abandon gives up the grant g without a release, so that another client has to take the lock over.
+// The lease of g must have ended (see worker.ended).
+//
+// An external subject does release the lease, but only one ttl later. The release is needed because
+// a library may keep a local mutex locked, or a thread running, until then.
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
@@ -312,33 +319,35 @@ func (w *worker) abandon(g *call.Grant) {
 	}
 }
 
-// ended reports whether the lease of g has ended for its holder: it was reported lost, or has
-// expired by the client's clock.
+// ended reports whether the holder of g can know that its lease has ended: the lock has reported
+// the lease as lost, or the lease has expired by the client's clock.
 func (w *worker) ended(g *call.Grant) bool {
 	l := g.Lease()
 	expired := func() bool {
 		until, bounded := l.ValidUntil()
 		return bounded && w.rt.Now() >= until
 	}
-	// For a program, ValidUntil is only as recent as the program's last response. Query the program
-	// before its lease counts as expired, because the program's clock may have stopped since then.
+	// For a program, ValidUntil is only as recent as the program's last response. A fault may have
+	// stopped the program's clock since then, so that the lease is still valid by that clock. Query
+	// the program before treating its lease as expired.
 	if _, remote := l.(subjects.Remote); remote && l.Lost().Err() == nil && expired() {
 		_ = g.Refresh(context.Background())
 	}
 	return l.Lost().Err() != nil || expired()
 }
 
-// hold keeps lock i, which was granted as g, for the duration d. It returns early if the lease
-// ends, and does not release the lock. It first reads the data that is stored with the lock. It
-// then accesses the protected resource again and again, and sometimes renews the lease by hand or
-// takes a second lock.
+// hold keeps lock i for the duration d; g is the grant of that lock. hold returns early if the
+// lease ends, and does not release the lock.
+//
+// The worker first reads the data that is stored with the lock. It then accesses the protected
+// resource again and again, and sometimes renews the lease manually or takes a second lock.
 func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	every := w.workload.EffectEvery.D()
 	now := w.rt.Now
 	if _, remote := g.Lease().(subjects.Remote); remote {
-		// Time the hold of a program with the clock that stops while the machine is suspended. The
-		// hold then goes on after a suspend, which shows whether the program notices that its lease
-		// has run out.
+		// For a program, time the hold with the monotonic clock, which stops while a fault suspends
+		// the client's machine. The hold then goes on after the machine wakes up, which shows
+		// whether the program notices that its lease has run out.
 		now = w.client.Env().Monotonic
 	}
 	until := now() + d
@@ -358,10 +367,10 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	}
 }
 
-// useResource makes one access to the resource that g protects, which is a counter. The holder
-// changes the data that is stored with the lock, reads the counter, sleeps for a moment, and writes
-// the counter if its lease has not ended. The sleep gives a fault the chance to strike between the
-// read and the write. A reader does not write.
+// useResource makes one access to the protected resource, which is a counter, under the grant g.
+// The holder changes the data that is stored with the lock, reads the counter, sleeps for a moment,
+// and writes the counter if its lease has not ended. The sleep gives a fault the chance to strike
+// between the read and the write. A reader does not write.
 func (w *worker) useResource(g *call.Grant) {
 	w.mayAsk(g)
 	w.do(call.Invocation{Op: history.OpStore, Grant: g})
@@ -375,17 +384,17 @@ func (w *worker) useResource(g *call.Grant) {
 	w.do(call.Invocation{Op: history.OpWrite, Grant: g})
 }
 
-// mayAsk sometimes asks the lease of g how long it is still valid, if the lease can tell. The
-// answer is recorded for the checker.
+// mayAsk sometimes asks the lease of g for how long the lease is still valid. It does nothing if
+// the lease has no method for that question. The answer is recorded for the checker.
 func (w *worker) mayAsk(g *call.Grant) {
 	if _, ok := g.Lease().(subject.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
 		w.do(call.Invocation{Op: history.OpAsk, Grant: g})
 	}
 }
 
-// holdAnother acquires, holds and releases a second lock while the worker holds the lock with the
-// index held. To avoid deadlocks, the second lock has a higher index, and the acquire is a try or
-// has a wait limit.
+// holdAnother acquires, holds and releases a second lock. Its argument is the index of the lock
+// that the worker already holds. To avoid deadlocks, the second lock has a higher index, and the
+// acquire is a try or has a wait limit.
 func (w *worker) holdAnother(held int) {
 	i := held + 1 + int(w.client.Choose("another/lock", uint64(len(w.locks)-held-1)))
 	o := subject.Options{Try: true}
@@ -398,10 +407,12 @@ func (w *worker) holdAnother(held int) {
 	}
 }
 
-// holdAndCrash holds lock i, which was granted as g, for a random part of a ttl, and then crashes
-// the client, which restarts later. The time is uniformly distributed, so that the crash falls
-// anywhere between two renewals: the time that a takeover needs is measured from the crash. If the
-// lease ends first, the client does not crash.
+// holdAndCrash holds lock i under the grant g for a random part of a ttl, and then crashes the
+// client. The client restarts later. If the lease ends before that time, the client does not crash.
+//
+// The time that a takeover needs is measured from the crash, and depends on how long ago the lease
+// was renewed. The length of the hold is therefore uniformly distributed, so that the crash can
+// fall anywhere between two renewals.
 func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	w.hold(g, i, time.Duration(w.client.Choose("die/after", uint64(w.ttl))))
 	switch {
