@@ -29,8 +29,8 @@ type Acquisition struct {
 	status Status
 	// persist is set if a failed acquire is to be repeated; see Persist.
 	persist bool
-	// client makes the calls. It stands for one life of the client, up to a crash. It is nil until
-	// the acquire begins.
+	// client makes the calls. A crash and restart give the same client a new call.Client, but this
+	// field keeps the one that made the acquire. It is nil until the acquire begins.
 	client *call.Client
 	// thread records the calls in the history. It is nil until the acquire begins.
 	thread *call.Thread
@@ -68,9 +68,8 @@ type Status struct {
 	// Lock is the name of the lock.
 	Lock  string
 	State AcquisitionState
-	// Err is the error of the latest failed attempt to acquire. After the grant, Err is the result
-	// of the latest call on the lease. A query, which only asks whether the lease is valid
-	// (history.OpAsk), leaves Err unchanged.
+	// Err is the latest result: that of a failed acquire or, after the grant, that of a call on the
+	// lease. Queries (history.OpAsk), which only ask whether the lease is valid, do not count.
 	Err error
 	// Validity is how long the lease had left when it was granted, by the client's clock. It is 0
 	// if the lease has no deadline, and otherwise at least 1ns.
@@ -114,9 +113,8 @@ func (d *Driver) Acquire(client int, name string) *Acquisition {
 	return a
 }
 
-// Start is like Acquire, but uses the given options, and does not try again after an error. The
-// exception is an acquire that should wait for the lock, but fails with lock.ErrHeld. The client
-// always repeats such an acquire.
+// Start is like Acquire, but uses the given options, and does not try again after an error. But if
+// the lock gives up a blocking acquire with lock.ErrHeld, the client does try again.
 func (d *Driver) Start(client int, name string, o subject.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
@@ -280,9 +278,11 @@ func (a *Acquisition) Grant() *call.Grant {
 func (a *Acquisition) Wait(limit time.Duration) bool { return a.d.Until(limit, a.Granted) }
 
 // Valid reports whether the lock was granted, the client has not crashed, and the lease has neither
-// expired nor been reported lost. This method reads the lease itself. Status.Valid shows only what
-// has been recorded, and may lag behind the lease. If the subject is a program, the answer rests on
-// the program's last report.
+// expired nor been reported lost. If the subject is a program, the answer rests on the program's
+// last report.
+//
+// Valid reads the lease itself. Status.Valid shows only what the history has recorded so far, and
+// so may lag behind.
 func (a *Acquisition) Valid() bool {
 	g := a.Grant()
 	if g == nil || g.Lease().Lost().Err() != nil || a.client.Crashed() {
@@ -355,9 +355,10 @@ func (a *Acquisition) Interrupt() {
 var errNoReturn = errors.New("the call did not return in time")
 
 // Release ends the Acquisition: it cancels the acquire, or releases the lease if the lock was
-// granted. The argument limit bounds the wait for the acquire, and then the wait for the release.
-// If either call does not return in time, Release fails. Otherwise it returns the error of the
-// release, or nil if there was nothing to release.
+// granted. It returns the error of the release, or nil if there was nothing to release.
+//
+// Release waits for the acquire to return, and then for the release. It fails if either wait takes
+// longer than the given limit.
 func (a *Acquisition) Release(limit time.Duration) error {
 	a.Cancel()
 	if !a.d.Until(limit, func() bool { return a.Status().State != Waiting }) {
@@ -393,8 +394,8 @@ func (a *Acquisition) enqueue(k call.Invocation) {
 	a.mu.Lock()
 	n := len(a.queue)
 	s := &a.status
-	// A query is dropped if the queue ends with another query that has not begun. Otherwise queries
-	// would pile up while the client is paused.
+	// Drop a query if the last call in the queue is a query that has not begun. Otherwise queries
+	// would pile up while the client is paused. Only the first call in the queue has begun.
 	asksAgain := k.Op == history.OpAsk && n >= 2 && a.queue[n-1].Op == history.OpAsk
 	made := s.State == Holding && !asksAgain
 	if k.Op == history.OpRepeat {
@@ -453,9 +454,9 @@ func (s *Status) returned(made call.Invocation, err error) {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		// An adapter written in Go declares that leases can be renewed explicitly before it has
-		// seen any lease. So it may learn only now that the library has no such call, which is not
-		// an error.
+		// The library may turn out to have no call for renewing, which is not an error. An adapter
+		// written in Go offers the call in any case, because it must declare its abilities before it
+		// has seen a lease.
 		if errors.Is(err, errors.ErrUnsupported) {
 			s.Renewable = false
 			err = nil

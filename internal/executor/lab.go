@@ -19,9 +19,10 @@ import (
 )
 
 // A Lab plays runs. Starting a server or a client process is slow, so a Lab keeps the server open
-// between runs, and can keep clients for reuse as well. Runs that are played concurrently, or that
-// reuse each other's clients, must have the same subject. Their scenarios may differ only in the
-// probe.
+// between runs, and can keep clients for reuse as well.
+//
+// If runs are played concurrently or reuse each other's clients, they must have the same subject,
+// and the same scenario apart from Scenario.Probe.
 //
 // The caller must call Close when it has no more runs to play.
 type Lab struct {
@@ -36,20 +37,19 @@ type Lab struct {
 	names atomic.Int64
 	// memory is the result of Memory, in bytes.
 	memory atomic.Uint64
-	// The mutex using is held during every live run. A run whose fault hits the server holds the
-	// mutex exclusively, because that fault would disturb every other run. All other runs hold it
-	// for reading.
+	// Every live run holds this mutex while it uses the server. A run whose fault hits the server
+	// holds the mutex exclusively, because that fault would disturb every other run. All other runs
+	// hold it for reading.
 	using sync.RWMutex
 
-	// The mutex opening is held while a run checks which server is open, and opens another if
-	// necessary.
+	// A run holds this mutex while it checks which server is open, and opens another if necessary.
 	opening sync.Mutex
 	// server is the open server, or nil.
 	server *world.Server
 	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// The semaphore starts limits how many runs start their clients at the same time, because
-	// starting a process takes much CPU time.
+	// This semaphore limits how many runs start their clients at the same time, because starting a
+	// process takes much CPU time.
 	starts chan struct{}
 
 	// mu guards idle.
@@ -82,7 +82,8 @@ type RunSpec struct {
 	// Placement says whether the clients may be reused or share processes. The simulator ignores
 	// it.
 	Placement Placement
-	// Log selects what is logged as a request if the subject uses a lock.Store.
+	// Log selects what the log of requests contains, for a subject that uses a lock.Store: the calls
+	// of the Store, its network traffic, or nothing.
 	Log world.Log
 	// Skewed lists the clients whose wall clock the generator may set to a wrong time. The world
 	// must know these clients in advance, because a program's clock can be changed only if the
@@ -98,8 +99,8 @@ type RunSpec struct {
 	// fault, but prepares for it. For example, a victim that will be paused must not share its
 	// process, and a run that stops the server must not share the server.
 	Fault fault.Fault
-	// KeepsVictim allows the victim, client 0, to be reused among the runs that set this field.
-	// Such a run must not inject a fault into the victim. Every other run gets a new victim.
+	// KeepsVictim lets the run take over the victim, client 0, from an earlier run that also set this
+	// field. Such a run must not inject a fault into the victim. Every other run gets a new victim.
 	KeepsVictim bool
 	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
@@ -128,9 +129,9 @@ const (
 // run in the simulator or against a real server. Afterwards Run stops the clients, or keeps them
 // for another run.
 //
-// If ctx ends, the Driver's waits return at once, and Run returns the cause of ctx as soon as Play
-// has returned. If the lock does not work even without faults, the error wraps ErrSetup. If s.Fault
-// cannot be injected, the error wraps errors.ErrUnsupported.
+// If ctx ends, the Driver's waits return at once, and Run returns context.Cause(ctx) as soon as
+// Play has returned. If the lock does not work even without faults, the error wraps ErrSetup. If
+// s.Fault cannot be injected, the error wraps errors.ErrUnsupported.
 func (lab *Lab) Run(ctx context.Context, s RunSpec) (err error) {
 	if err := s.Scenario.ValidateFor(s.Subject); err != nil {
 		return err
@@ -147,9 +148,8 @@ func (lab *Lab) Run(ctx context.Context, s RunSpec) (err error) {
 	return lab.server.MaskError(lab.runLive(ctx, s))
 }
 
-// runSim plays s in a new simulated world. Lock names are counted from 1 in each such world, so
-// that earlier runs of the Lab cannot change the names. A run could otherwise not be repeated
-// exactly.
+// runSim plays s in a new simulated world. Each such world numbers its locks from 1. If the names
+// of the locks depended on the Lab's earlier runs, a run could not be repeated exactly.
 func (lab *Lab) runSim(ctx context.Context, s RunSpec) error {
 	s.Scenario.World = cmp.Or(s.Scenario.World, &scenario.Variant{Watch: true, ConflictReturnsCurrent: true})
 	st, err := newStage(s, func(c world.Config) (world.World, error) { return world.NewSim(c, lab.StuckAfter) })
@@ -221,9 +221,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop because a call of the lock hangs. That is no error here,
-			// because a generator that uses the warm-up (Cold is not set) waits for its calls. It
-			// has therefore seen the hang already, and dealt with it.
+			// A client could not stop, because one of its calls of the lock hangs. Do not report the hang
+			// again. Unless Cold is set, the generator waits for its calls, and so has seen the hang
+			// already.
 			return nil
 		}
 		return err
@@ -231,9 +231,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Warm up the victim before the next run, even if the victim is kept. This limits the load on
-	// the host: a run keeps its place in lab.starts until its warm-up ends. On a busy host the
-	// warm-up is slow, so further runs have to wait.
+	// Make the next run warm up the victim, even a victim that is kept. The warm-up slows the start
+	// of new runs on a busy host: it takes longer there, and the run keeps its place in the semaphore
+	// lab.starts meanwhile.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()

@@ -22,9 +22,9 @@ type WorkInterval struct {
 	// After is the time of the process's last unit of work before From. If there is none, it is the
 	// time at which the process started.
 	After time.Duration
-	// MayContinue reports that this interval and the previous one of its process may really be one
-	// interval. The gap between them is short enough for that once the stalls of the host are
-	// subtracted.
+	// MayContinue reports that this interval may really be a part of the previous interval of its
+	// process. Without the time in which the host stalled, the gap between the two would have been
+	// too short to separate them.
 	MayContinue bool
 }
 
@@ -65,8 +65,8 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 }
 
 // StallHidesOverlap reports whether one replica began to work during a gap in another's work, and
-// a stall of the host explains that gap. The history then looks as if the lock had changed hands
-// twice, although both replicas may have worked at the same time.
+// that gap may be due only to a stall of the host. The history then looks as if the lock had
+// changed hands twice, although both replicas may have acted as the holder at the same time.
 func StallHidesOverlap(p *history.Params, h history.Events) bool {
 	all := WorkIntervals(p, h)
 	return slices.ContainsFunc(all, func(w WorkInterval) bool {

@@ -17,8 +17,8 @@ import (
 type Facts struct {
 	// Profile is what has been measured about the subject. Every probe carries a copy.
 	Profile history.Profile
-	// Placement says which clients may share or reuse processes in the first run of a probe. It
-	// begins as executor.Reused.
+	// Placement says which clients may share or reuse processes when a probe is run for the first
+	// time. A repetition may use another placement. The initial value is executor.Reused.
 	Placement executor.Placement
 	// Server is the name and version of the server.
 	Server string
@@ -31,7 +31,8 @@ type Facts struct {
 	Unsupported map[string]string
 	// NotTested lists what could not be probed, with one element for each reason.
 	NotTested []NotTested
-	// Seen has a line for each kind of harm that was observed, but is not reported as a violation.
+	// Seen has a line for each kind of failure that probes have shown, but that does not count as a
+	// violation, such as a missed takeover by a standby that had only just started.
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
@@ -76,9 +77,9 @@ type Call struct {
 	Step string `json:"step"`
 	// Ops has the operation of each request. Ops[i] is the request with the Point.Index i+1.
 	Ops []string `json:"ops"`
-	// Site describes the step if it belongs to a script of a library, and is zero otherwise. If a
-	// bug is blamed on Site.Call, its ID ends with Ops, so that the ID changes when the requests
-	// change.
+	// Site describes the step if it belongs to a script of a library, and is zero otherwise. Package
+	// explore uses it to look up the Ops of the call, such as a release, that a finding blames. The
+	// Ops become a part of the finding's ID, so that the ID changes when the requests change.
 	Site script.Step `json:"-"`
 }
 
@@ -87,19 +88,20 @@ type Coverage struct {
 	// Depth is a length of scripts, in calls. All scripts up to that length were run. If Depth is 0,
 	// the Coverage claims nothing.
 	Depth int `json:"depth"`
-	// Reach is a length of scripts, in calls. Up to that length, each call was made by some script
-	// in each state of the lock.
+	// Reach is the length, in calls, of the longest scripts. Beyond Depth, only some scripts were
+	// run: enough to make each call once in each state of the lock.
 	Reach int `json:"reach"`
 	// Requests is the number of requests at which every fault was injected.
 	Requests int `json:"requests"`
 	// Second is the number of requests at which a second fault was injected. The victim sends those
 	// requests only after a first fault.
 	Second int `json:"second_requests"`
-	// Files reports that the requests are calls on files. Only a delay, an error and a pause were
-	// then injected at the calls that change no file.
+	// Files reports that the lock uses files, so that its requests are system calls. At a system call
+	// that changes no file, only a delay, an error and a pause were injected.
 	Files bool `json:"files,omitempty"`
-	// Continued is a length of continuations, in calls. All continuations up to that length were
-	// run, once for each state in which a kind of fault has left the clients.
+	// Continued is a length of continuations, in calls. All continuations up to that length were run,
+	// but not after every fault. Faults of one kind that left the clients in the same state were
+	// represented by one of them.
 	Continued int `json:"continued"`
 	// EveryFaultContinued reports that the continuations were run after every fault, and not only
 	// after one fault for each state of the clients.

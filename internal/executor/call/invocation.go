@@ -39,9 +39,9 @@ type Invocation struct {
 	// GiveUpAfter, if positive, makes the caller cancel an acquire after this time on the client's
 	// clock. It is ignored if Options.WaitLimit is set.
 	GiveUpAfter time.Duration
-	// GiveUpAtWrite makes the caller cancel the acquire early, when the acquire sends its first
-	// write of the lock's record. It has no effect unless GiveUpAfter or Options.WaitLimit is set.
-	// This tests whether the lock undoes a write that was still on its way to the store.
+	// GiveUpAtWrite makes the caller cancel the acquire as soon as the acquire sends its first write
+	// of the lock's record. The lock must then undo a write that is still on its way to the store.
+	// The field has no effect unless GiveUpAfter or Options.WaitLimit is set.
 	GiveUpAtWrite bool
 	// Body, if set, makes an acquire use the locker's Do method (subject.Doer), which acquires the
 	// lock, runs Body, and releases the lock.

@@ -25,7 +25,8 @@ func (g *Grant) renew(ctx context.Context) error {
 	g.c.locked(func() { g.renewal.manual++ })
 	err := r.Renew(g.requests.attach(ctx))
 	g.c.locked(func() { g.renewal.manual-- })
-	// A successful renewal has also stored the data that the holder last set; see storeData.
+	// A holder can attach data to its lock (see storeData), and a renewal writes that data to the
+	// store. Record that the write has succeeded.
 	if err == nil && g.dataWrites > 0 {
 		g.recordData(history.OpStore, history.OK, g.dataValue())
 	}
@@ -51,11 +52,11 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	})
 }
 
-// recordRenewal finds the grant of l, and passes it to the function record while holding c.mu. It
-// then polls the lease. It does nothing if the client has crashed or the grant is unknown. A grant
-// can be unknown because a lock may begin to renew before its Acquire has returned.
+// recordRenewal finds the grant of l, and calls record(grant) while holding c.mu. It then polls the
+// grant. It does nothing if the client has crashed.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
+	// The grant may be unknown, because a lock may begin to renew before its Acquire has returned.
 	g := c.grants[l]
 	if g == nil || c.dead {
 		c.mu.Unlock()
@@ -66,12 +67,12 @@ func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	g.poll()
 }
 
-// renewInvoked records the start of a renewal. If an earlier renewal is still in progress, the
-// earlier renewal is recorded as ending now with an unknown outcome. The reason is that
-// RenewReturned is not told which of the two renewals has returned. Client.mu must be held.
+// renewInvoked records the start of a renewal. Client.mu must be held.
 func (g *Grant) renewInvoked() {
 	g.renewal.running++
 	if g.renewal.running > 1 {
+		// An earlier renewal is still in progress, and RenewReturned will not be told which of the two
+		// has returned. So record the earlier one as ending now, with an unknown outcome.
 		g.renewal.overlap = true
 		g.recordRenew(history.Info, "another one began", 0)
 	} else {
@@ -136,10 +137,11 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 
 // reportedRenewal returns the true time of a renewal event that a program has just reported in r.
 // The event is the start of the renewal if phase is Invoke, and otherwise its end. The report took
-// time to arrive, so the result may lie in the past. If the exact time is unknown, a start gets the
-// earliest possible time, and an end gets the latest.
+// time to arrive, so the result may lie in the past.
 func (g *Grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
 	now := g.c.run.now()
+	// The event happened between r.At and r.By. Take the earliest time for a start, and the latest
+	// for an end.
 	at := r.By
 	if phase == history.Invoke {
 		at = r.At

@@ -17,9 +17,9 @@ type Behavior string
 // The behaviors.
 //
 // Impatient, ShortLived, CrashLooping and Busy are called hasty. A hasty client follows the
-// Workload until Scenario.HasteAt. From then on it takes very short turns. The lock's record then
-// changes in less time than the client that is farthest from the store needs to read the record and
-// write it back. That tests whether a distant holder can still renew its lease.
+// Workload until Scenario.HasteAt, and from then on takes very short turns. The lock's record then
+// often changes between a distant client's read and its write. That tests whether a distant holder
+// can still renew its lease.
 const (
 	// Lingering clients hold some of their leases for so long that the leases must be renewed.
 	Lingering Behavior = "lingering"
@@ -44,11 +44,11 @@ const (
 var behaviors = []Behavior{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
-	// maxHandshake is the upper limit for Variant.Handshake. It is more round trips than TCP, TLS
-	// and a login take together.
+	// maxHandshake is the upper limit for Variant.Handshake, the number of round trips that open a
+	// connection. TCP, TLS and a login together need fewer.
 	maxHandshake = 12
-	// tripsPerConnect limits the time for opening a connection in a Variant that Draw generates.
-	// The limit is this multiple of the longest round trip that the subject promises to tolerate
-	// (MaxRoundTrip). It allows one such round trip each for TCP, TLS and a login.
+	// tripsPerConnect keeps Draw from generating connections that are unfairly slow to open. Opening
+	// one takes at most this many times MaxRoundTrip, the longest round trip that the subject
+	// promises to tolerate. That is one round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3
 )

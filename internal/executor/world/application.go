@@ -18,9 +18,9 @@ import (
 
 // A Host is the Machine on which a replica of an application runs.
 //
-// The Client on a Host is a supervisor, which starts the replica's process with Start. A crash
-// fault kills only that process. The Host and its Client survive the crash. The next process that
-// the Client starts therefore connects to the same proxy addresses as the killed one.
+// The [Client] that runs on a Host is not the replica itself but its supervisor, which starts the
+// replica's process with Start. A crash fault kills only that process. The Host and its proxies
+// survive, so the replica's next process connects to the same addresses.
 type Host interface {
 	Machine
 	// Start starts a process of the replica, with exactly the environment env, and calls onLine for
@@ -76,9 +76,9 @@ func (in *incarnation) Direct() subject.Server {
 	}
 }
 
-// replicaTarget returns the parts of an application's client into which faults can be injected. A
-// fault that ends a replica only sends a signal to its process. The client's incarnation keeps
-// running.
+// replicaTarget returns what is needed to inject faults into a replica: its proxies, files and
+// clock, and functions that signal its process. A fault that ends the replica only sends such a
+// signal. The incarnation, which is the replica's Host, keeps running.
 func (s *slot) replicaTarget() live.Client {
 	// signal returns a function that calls send with the replica's latest process, if there is one.
 	signal := func(send func(*live.Process)) func() {
@@ -95,8 +95,8 @@ func (s *slot) replicaTarget() live.Client {
 		Terminate: signal((*live.Process).Terminate),
 		Restart:   func() {}, // the supervisor starts the next process, not the world
 	}
-	// Orphan kills the main process but not its children. It fails only on systems other than
-	// Linux, and there checkReplica refuses the fault KillMain.
+	// Orphan kills the main process but not its children. Its error is ignored: Orphan fails only on
+	// systems other than Linux, where checkReplica has refused this fault already.
 	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() })
 	c.Crash = func() {
 		// Reading s.current needs no mutex, because the incarnation of a replica is never replaced.

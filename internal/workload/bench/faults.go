@@ -33,9 +33,9 @@ const (
 // faults as a fault.Plan, and apply each fault to every client. A fault's Target and Trigger are
 // ignored.
 //
-//   - A partition recurs. It cuts a client off for its Duration, once in every PartitionPeriod
-//     times that Duration. Each client's partitions begin at a random time. All other faults last
-//     for the whole measurement.
+//   - A partition recurs. For example, one with a Duration of 1s cuts a client off for 1s in every
+//     5s; see PartitionPeriod. Each client's partitions begin at a random time.
+//   - All other faults last for the whole measurement.
 //   - The amount of a clock offset is the difference between the clients' wall clocks. Clients with
 //     an even number, such as the holder in Failover, are behind the server by half of the amount.
 //     The other clients are ahead by half.
@@ -189,8 +189,8 @@ func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) 
 func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	switch {
 	case f.Duration > 0:
-		// Start at a random point between two partitions. A measurement that lasts for one
-		// period then includes one whole partition.
+		// Begin the cycle at a random point of the gap between two partitions. A measurement that lasts
+		// for one period then includes one whole partition.
 		return s.flap(f, f.Duration+s.Random((PartitionPeriod-1)*f.Duration)), nil
 	case f.Effect == fault.ClockOffset && f.Target%2 == 0:
 		f.Amount /= -2

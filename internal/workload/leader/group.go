@@ -22,12 +22,13 @@ func (g *group) lead(r *replica.Replica) {
 	works := func() bool {
 		s := r.Status()
 		if job {
-			// The fault must hit the job while it works, and a short job may be over as soon as its
-			// first request is answered. So one unit of work is enough, and so is a request that is
-			// meant as work and still awaits its reply.
+			// The fault must hit the job while it works, and a short job may be over as soon as its first
+			// request is answered. So one unit of work is enough. So is a request that will count as work
+			// if it succeeds, and that still awaits its reply.
 			return s.Units > 0 || g.AttemptsWork()
 		}
-		// In the first run a job is not yet known to be a job, and may exit after fewer units.
+		// Wait for replica.FirstUnits units, or for an exit after some work. The exit covers a short
+		// job in the first run, when the profile does not yet say that it is a job.
 		return s.Units >= replica.FirstUnits || s.Units > 0 && s.Exits > 0
 	}
 	r.Start()
@@ -87,11 +88,11 @@ func (g *group) awaitWork(replicas ...*replica.Replica) {
 	}
 }
 
-// takeoverLimit returns how long to wait for a takeover. It starts from the time in which a lease
-// expires, or from the interval between renewals if that is longer, because the leader may notice a
-// fault only at its next renewal. It adds the time that a replica needs to start and to do a unit of
-// work.
+// takeoverLimit returns how long to wait for a takeover: the time in which a lease expires, plus
+// the time that a replica needs to start and to do a unit of work.
 func (g *group) takeoverLimit() time.Duration {
 	m := g.probe.Profile
+	// The leader may notice a fault only at its next renewal, so allow for at least one interval
+	// between renewals.
 	return max(limits.NewTiming(m, g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()
 }

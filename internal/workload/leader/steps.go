@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// The method steps plays the script of any probe of an application with a leader, except for the
-// first run.
+// This method plays the script of the probe. Only the first run has its script elsewhere, in
+// measure.go.
 func (g *group) steps() {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	switch {
@@ -48,8 +48,8 @@ func (g *group) steps() {
 		g.watch(victim)
 		g.replace(contender, standbys...)
 	default:
-		// The step is replica.Server. Either replica may lead after the fault, so replace the replica that
-		// has worked last.
+		// The step is replica.Server. Either replica may lead after the fault. The one that has worked
+		// last is taken to be the leader, and is killed so that the other must take over.
 		g.disturb(g.lineUp(victim, contender))
 		g.watch(victim, contender)
 		if victim.Status().Progress > contender.Status().Progress {
@@ -60,14 +60,13 @@ func (g *group) steps() {
 	}
 }
 
-// lineUp starts its first argument as the leader, and waits until that replica works. It then starts
-// the second as a standby, waits until that replica could take over, and returns the standbys.
-//
-// If the victim is going to shut down or crash while another replica leads, the observer is started
-// as a second standby. The victim might wrongly release the leader's lock as it ends. That bug shows
-// only if a third replica is there to take the lock.
+// lineUp starts the given leader, and waits until it works. It then starts the standbys, waits
+// until they could take over, and returns them. Usually the given standby is the only one.
 func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	standbys := []*replica.Replica{standby}
+	// Add the observer as a second standby if the victim is going to exit while another replica
+	// leads. The victim might wrongly release that leader's lock as it exits. The bug shows only if a
+	// third replica is there to take the lock.
 	endsStandby := g.probe.Point.Step == Standby && faultinfo.Impact(g.probe.Fault) == faulttable.Kills
 	if endsStandby || g.probe.Reaction == replica.Terminated {
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
@@ -111,17 +110,17 @@ func (g *group) replace(leader *replica.Replica, standbys ...*replica.Replica) {
 	g.watch(leader)
 }
 
-// awaitMoment waits for the moment at which to inject the fault. Unless the victim is a standby, that
-// is shortly after the victim's next renewal, which is the worst case. A leader may notice a fault
-// only when a renewal fails, and the following renewal is then furthest away. A seed other than 0
-// delays the moment by a fraction of a lease.
+// awaitMoment waits for the moment at which to inject the fault.
 func (g *group) awaitMoment() {
+	// The worst moment for a leader is just after a renewal. The leader may notice a fault only when
+	// a renewal fails, and its next renewal is then furthest away.
 	if g.probe.Point.Step != Standby {
 		since := g.Now()
 		every := g.probe.Profile.RenewEvery.D()
 		g.Until(timing.Beyond(every), func() bool { return g.Replicas()[script.Victim].Status().Asked > since })
 		g.Wait(timing.AfterRenewal(every))
 	}
+	// Let runs with different seeds try different moments. The seed 0 adds no delay.
 	g.WaitBySeed(g.lease)
 }
 
@@ -132,9 +131,9 @@ func (g *group) lostLead(victim *replica.Replica, standbys []*replica.Replica) b
 	return g.probe.Point.Step == Leader && !g.probe.Profile.Work.Job && slices.ContainsFunc(standbys, succeeded)
 }
 
-// disturb injects the probe's fault while the replicas are running. It lets the fault last until one
-// of the standbys has worked for a while, or has had the time to take over. It then ends the fault,
-// and restarts the victim if it is down.
+// disturb injects the probe's fault while the replicas are running. Most faults last until a
+// standby has taken over and worked for a while, or until the time for a takeover has passed. Then
+// disturb ends the fault, and restarts the victim if it is down.
 //
 // If the victim has exited or lost the lead before the fault, disturb injects nothing, and the probe
 // gets the status executor.ProbeNotReached.
@@ -150,9 +149,8 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	if !victim.Runs() || g.lostLead(victim, standbys) {
 		return
 	}
-	// Keep the victim from being restarted while the fault lasts. If the fault waits for a request,
-	// the victim must keep running until that request. In that case replica.Replica.Crash prevents
-	// the restart when the fault fires.
+	// If the fault kills the victim at once, keep the victim from being restarted while the fault
+	// lasts. For a fault that waits for a request, Replica.Crash does that when the fault fires.
 	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
@@ -202,23 +200,24 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// The function "hit" reports whether the fault has fired, or can no longer be expected to fire
-	// because the victim has finished starting. A job counts as starting until it exits, because all
-	// its requests are probed in the step Starting.
+	// This function reports whether there is no need to wait for the fault any longer: the fault has
+	// fired, or the victim has finished starting. A job counts as starting until it exits, because
+	// all its requests are probed in the step Starting.
 	hit := func() bool {
 		leads := worked() && !measured.Job
 		return g.Fired() || victim.Status().Exits > 0 || leads
 	}
 	switch {
 	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves:
-		// Start the contender now, but hold back its requests until the victim's request is delayed.
-		// The contender then gets time for only one attempt to take the lock. The victim may have a
-		// lease already, and a longer delay would let that lease expire.
+		// Start the contender now, but hold back its requests until the fault has delayed a request of
+		// the victim.
 		g.StartHeld(hit, contender)
+		// Give the contender time for only one attempt to take the lock. The victim may have a lease
+		// already, which would expire if the delay lasted longer.
 		g.awaitAttempt(contender)
-		// If the contender works, the victim has no lease, and the delay can safely go on. Wait until
-		// the contender's process has finished the job and exited, and until its next process has
-		// made progress.
+		// If the contender works, the victim has no lease that could expire, so the delay can go on.
+		// Let the contender finish the job and exit. Then wait until the contender, which is restarted,
+		// makes progress again.
 		if g.probe.Reaction.ContenderLeaves() && contender.Status().Units > 0 {
 			g.Until(g.WorkLimit(), func() bool { return contender.Status().Exits > 0 })
 			g.Until(g.WorkLimit(), g.Progressed(contender))
@@ -236,8 +235,8 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
 	case f.AtRequest():
-		// The victim has crashed in the middle of taking the lock. The contender must still get the
-		// lock.
+		// The only other fault at a request is a crash, so the victim has crashed in the middle of
+		// taking the lock. The contender must still get the lock.
 		g.awaitWork(contender)
 	case g.Until(timing.Beyond(g.WorkLimit()), g.Progressed(contender)):
 		// The contender works. Give the victim time to show whether it works too.
@@ -254,15 +253,15 @@ func (g *group) awaitAttempt(r *replica.Replica) {
 	works := g.Progressed(r)
 	seen := map[string]bool{} // the operations of r's system calls on files
 	if !g.Driver().TracesFiles() {
-		// Unlike g.Until, Driver.Until does not wait longer if the host stalls, because the victim's
-		// lease runs on meanwhile. The inner call of g.Until does not wait. It only reads the new
-		// requests, and tests whether r works.
+		// Wait with Driver.Until, because g.Until would wait longer if the host stalls, and the
+		// victim's lease might expire meanwhile. The inner g.Until, with a limit of 0, only reads the
+		// new requests and tests whether r works.
 		g.Driver().Until(timing.Attempt(g.lease), func() bool { return g.Until(0, works) })
 		return
 	}
 	// With a lock in files, the application may be a shell script that starts a process for each
-	// system call on a file, which is slow. So the wait begins anew whenever r makes a new kind of
-	// call.
+	// system call on a file, which is slow. So the wait begins anew whenever r uses an operation for
+	// the first time, such as its first rename.
 	advances := func() bool {
 		known := len(seen)
 		for _, q := range g.Driver().Requests(r.Index(), 0) {

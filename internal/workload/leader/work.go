@@ -19,17 +19,19 @@ import (
 // also find leases, releases and the causes of exits in the requests.
 type classifier struct {
 	*replica.Classifier
-	// secrets masks the names of locks before they go into the profile or the history.
+	// The names of locks may contain secrets. This Redactor masks them before the names go into the
+	// profile or the history.
 	secrets *redact.Redactor
 	// maskedLeases has the names of the Kubernetes Leases that contain a secret; see leaseName.
 	maskedLeases []string
 }
 
-// withoutFalseWork removes from h the units of work that noteRequest should not have recorded. The
-// request of such a unit has since been rolled back, or recognized as one of the lock's requests. It
+// withoutFalseWork removes from h the units of work that have turned out not to be work: the unit's
+// request was rolled back, or has since been recognized as one of the lock's requests. The method
 // modifies h, and returns the shortened history.
 func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {
-	// A unit of work belongs to the request that the same client sent at the same time.
+	// A unit of work is recorded with its request's client and time of sending, so those two values
+	// identify the unit.
 	wrong := map[history.Event]bool{}
 	for _, q := range requests {
 		if q.Outcome() == wire.Refused || c.IsLockRequest(q) {

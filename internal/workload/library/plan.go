@@ -34,19 +34,20 @@ type planner struct {
 	// idleOps has the operations that a client sends while it neither holds nor wants a lock, such
 	// as the heartbeats of a session.
 	idleOps map[string]bool
-	// laterRenewals has an element for each sample of script.Hold in which the holder renewed. The
-	// element has the requests that the holder sent after the first ttl of the hold. Earlier
-	// requests are left out, because they may still belong to the acquire.
+	// laterRenewals has a list of the holder's requests for each sample of script.Hold in which the
+	// holder renewed. The lists leave out the first ttl of the hold, because those requests may still
+	// belong to the acquire.
 	laterRenewals [][]wire.Request
 	// scriptOf maps the name of each step, as in the names of probes, to the script that has the step.
 	scriptOf map[string]string
-	// followed are the elements of Only that may select follow-ups, which are planned only later.
+	// The user can select probes by name (Exploration.Only). This field keeps the names that may
+	// refer to follow-ups, until the follow-ups are planned.
 	followed []string
-	// continued has the outcomes of faults whose continuations have been planned.
+	// continued has the outcomes for which continuations have been planned. An outcome is a kind of
+	// fault, together with the state in which that fault has left the clients.
 	continued map[outcome]bool
-	// covered has the kinds of requests at which no further second fault is planned. Either they are
-	// also sent in runs without a fault, or their second faults are planned already. A key is the
-	// name of an operation, or a text such as "retry of SET in acquire".
+	// covered has the kinds of requests that need no second fault, because faults are planned at them
+	// already. A key is the name of an operation, or a text such as "retry of SET in acquire".
 	covered map[string]bool
 }
 
@@ -75,16 +76,16 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	e.warnOfLongLease()
-	e.Start() // the probes run beside those of checkProxied
+	e.Start() // the planned probes run in the background during checkProxied
 	if err := e.checkProxied(ctx, acquire); err != nil {
 		return err
 	}
-	// Plan the follow-ups as soon as their parents have run, while other probes still keep the host
-	// busy. The loop's second round is for the parents whose first run was inconclusive and had to
-	// be repeated.
+	// Wait only for the probes that may get follow-ups. The follow-ups are thus planned while other
+	// probes still keep the host busy.
 	if err := e.RunWhile(ctx, func(x workload.Planned) bool { return x.Pending() && mayBeFollowed(x.Probe()) }); err != nil {
 		return err
 	}
+	// The second round is for the parents whose first run was inconclusive and had to be repeated.
 	for range 2 {
 		e.planSecondFaults()
 		e.planContinuations(false)
@@ -136,10 +137,9 @@ func (e *planner) place(ctx context.Context) error {
 // cannotShare begins the note that says why every client has a process of its own.
 const cannotShare = "clients of this adapter cannot share a process, which is slower: "
 
-// discoverLossSignal notices that the lock has a loss signal although the subject did not declare
-// one. The checker has so far excused holders that went on believing in an ended lease, because the
-// lock seemed unable to tell them. The probes with such a holder start over, so that they are
-// judged without that excuse.
+// discoverLossSignal looks for a loss signal that the subject did not declare. Without such a
+// signal, the checker excuses a holder that still believes in its lease after the lease has ended.
+// If the lock turns out to have the signal, the probes that got this excuse are run again.
 //
 // It does nothing if the clients run two different subjects (see Scenario.OtherSubject), because
 // the signal of one subject says nothing about the other.

@@ -16,17 +16,17 @@ func isPassive(op string) bool {
 	return slices.Contains([]string{"access", "stat", "open", "read", "readdir", "readlink", "fsync", "close"}, op)
 }
 
-// hitsPassiveCalls reports whether faults with the given effect are injected at passive file calls.
-// That is true only of a delay before the call, an error and a pause. Any other fault, such as a
-// crash, would add nothing there. It would leave the same files behind as the same fault at the
-// preceding call that changed a file.
+// hitsPassiveCalls reports whether faults with the effect e are injected at passive file calls (see
+// isPassive). Only a delay before the call, an error and a pause are injected there. Any other
+// fault would repeat an earlier probe. For example, a crash at a read leaves the same files behind
+// as a crash after the preceding write.
 func hitsPassiveCalls(e fault.Effect) bool {
 	return e == fault.DelayRequest || e == fault.ErrorReply || e == fault.Pause
 }
 
 // sameFileCalls reports whether two steps make the same file calls, given their operations. It
-// ignores the order of the calls, and the repetitions of a call that may be used for polling. Both
-// depend on how threads are scheduled.
+// ignores what depends on the scheduling of threads: the order of the calls, and how often a call
+// that may be a poll is repeated.
 func sameFileCalls(a, b []string) bool {
 	polls := func(op, previous string) bool { return op == previous && (isPassive(op) || op == "flock") }
 	canonical := func(ops []string) []string { return slices.CompactFunc(slices.Sorted(slices.Values(ops)), polls) }

@@ -18,9 +18,9 @@ import (
 // The status of the outcome is executor.ProbeNotReached if a fault did not fire, and is empty
 // otherwise.
 //
-// The placement says which clients may reuse the processes of earlier probes. The argument measures
-// is true for a sample, a run from which the lock is measured or probes are planned. The victim of
-// a sample always gets a new process.
+// The placement says which clients may reuse the processes of earlier probes. The last argument is
+// true for a sample, a run from which the lock is measured or probes are planned. The victim of a
+// sample always gets a new process.
 //
 // The errors are those of executor.Lab.Run. If Play fails, the result has what happened before the
 // error, or is nil.
@@ -40,15 +40,16 @@ func Play(
 	p.second.reaction = p.probe.Second.Reaction
 	p.fault = &p.first
 	if p.first.reaction == script.Long && p.first.Target == victim {
-		// The victim has a new process, so give the contender one too. If the library numbers its
-		// owner IDs from a counter in each process, both clients then get the same ID, and the probe
-		// shows the collision.
+		// Give the contender a new process, as the victim has. Some libraries make the ID that
+		// identifies a holder from a counter in each process. Two new processes then choose the same
+		// ID, and the probe shows the collision.
 		at = executor.Fresh
 	}
 	// The victim may use a process that serves other probes only if this probe does not disturb that
-	// process. A sample needs a new victim too. Its requests must be the same as those of the later
-	// runs with a fault, and the victims of those runs are new.
+	// process.
 	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
+	// A sample needs a new victim too. The runs with a fault have new victims, and the sample must
+	// show the requests that those victims will send.
 	keeps := !disturbs && !measures && at != executor.Fresh
 	var r *executor.Result
 	play := func(d *executor.Driver) error {
@@ -98,8 +99,8 @@ func (p *player) play() {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {
-		// The player halted when the second fault fired. It resumes once that fault is the current
-		// one.
+		// The player halted when the second fault fired. Making that fault the current one ends the
+		// halt; see player.halted.
 		p.fault = &p.second
 		// The fault may have interrupted a challenge, so end the observer's acquires.
 		p.releaseWithin(p.brief(), p.of[observer]...)
@@ -134,8 +135,9 @@ func (p *player) noteSituation() {
 	}
 }
 
-// result returns what has happened so far. The argument stuck is true if the simulator has given up
-// on the subject. The state of the acquires must not be read then.
+// result returns what has happened so far. If the simulator has given up on a subject that hangs,
+// the caller passes true. The method then does not read the state of the acquires, because that
+// could call into the subject.
 func (p *player) result(stuck bool) *executor.Result {
 	r := p.Record(p.began, p.locks, stuck)
 	r.Scenario = p.scenario

@@ -62,8 +62,8 @@ func (p *player) takeOver() {
 		p.heal()
 		p.goOn()
 	case info.Span == faulttable.Instant && info.OnStore():
-		// The store loses writes when this fault ends, so the victim's call must have written
-		// first.
+		// This fault destroys what was written to the store, for example by a failover that loses the
+		// latest writes. Let the victim's call finish first, so that there is a write to lose.
 		p.finish(p.of[victim]...)
 		p.heal()
 		p.goOn()
@@ -94,18 +94,18 @@ func (p *player) contend() {
 	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
 		// Let the fault last for a whole period, even if the contender got the lock at once. The
-		// victim's message is then delayed by more than a lease.
+		// victim's message then arrives later than a lease can last without renewal.
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now())
 	}
 	p.unblock()
 }
 
 // goOn is like contend, for a fault that has ended or that does not hold the victim up. It first
-// lets the victim's call go on. If the contender holds the lock at that point, goOn tests that the
-// victim's call has not freed the lock.
+// lets the victim's call go on.
 func (p *player) goOn() {
 	p.settle()
 	if held := where(p.of[contender], holding); len(held) > 0 {
+		// The victim's call must not have freed the lock that the contender holds.
 		p.challenge(held...)
 	}
 	p.contend()
@@ -139,8 +139,9 @@ func (p *player) cutIn() {
 		p.release(rival)
 	}
 	p.unblock()
-	// The contender has come and gone. A victim that is waiting must notice that the lock is free.
-	// If the victim does not, a try by the observer shows whether the lock was really free.
+	// The contender has come and gone, so a waiting victim must notice that the lock is free. If the
+	// victim goes on waiting, let the observer try the lock. The history then shows whether the lock
+	// was really free.
 	if released(rival) {
 		p.wait(timing.Beyond(p.WakeUp), none(waiting, p.of[victim]...))
 		if some(waiting, p.of[victim]) {
@@ -153,9 +154,9 @@ func (p *player) cutIn() {
 // lock has a loss signal, the fault then lasts for up to another period, until the victim gets the
 // signal.
 //
-// The contender asks for the lock only after the expiry. Polling during the fault would advance any
-// counter from which the library makes its owner IDs. Without polling, the contender's counter is
-// as low as the victim's was, so that such IDs collide.
+// The contender asks for the lock only after the expiry. Some libraries make the ID that identifies
+// a holder from a counter of attempts. A contender that has not polled then gets the same ID as the
+// victim, and the probe shows the collision.
 func (p *player) outlast() {
 	if p.fault.Target == fault.Store {
 		// Nobody can acquire the lock until the store is back.
@@ -200,9 +201,10 @@ func (p *player) overlap() {
 		return
 	}
 	// Cancel the first call. If that call does not return, the new acquire is in effect made by a
-	// second thread. Some locks let all threads of a client share the lock, so that both acquires
-	// could rightly be granted. With such a lock, wait for the first call to end.
+	// second thread.
 	p.interrupt()
+	// Some locks let all threads of a client share the lock, so that both acquires could rightly be
+	// granted. With such a lock, wait for the first call to end.
 	mayAcquire := func() bool { return !p.probe.Profile.SharedByThreads || !some(open, p.of[victim]) }
 	if !mayAcquire() {
 		p.wait(p.Expiry, mayAcquire)
@@ -214,14 +216,16 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry plays the reaction Retries. It is like contend, but a victim whose call has failed first
-// tries the lock again. The try may find the record that the failed call has left in the store, and
-// adopt it. The new lease must then last as long as any other, and not expire with the old record.
-// The victim waits before the try, so that the right expiry and the wrong one are clearly apart.
+// retry plays the reaction Retries. If the victim's call has failed, the victim tries the lock
+// again. The rest is as in contend.
+//
+// The try may adopt the record that the failed call has left in the store. The new lease must then
+// last as long as any other, and not expire with the old record.
 func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
 	if !some(open, p.of[victim]) {
+		// Let the old record age, so that its expiry is clearly earlier than that of a new lease.
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + timing.RetryAge(p.Lease) - p.Now())
 		p.finish(p.startAs(script.A, subject.Options{Try: true, Shared: shared(p.holders[script.A])}))
 	}
@@ -238,16 +242,14 @@ func (p *player) interrupt() {
 }
 
 // unblock ends the fault, and lets the victim and the contender react to its end.
-//
-// The contender's request may have been blocked in the store, behind a transaction that the victim
-// had left open. The contender is then granted the lock when the fault ends, but its lease may
-// count from when the request was sent. If most of that lease is already over, the contender
-// releases it, because it might expire before the observer has challenged it.
 func (p *player) unblock() {
 	rival := p.rival()
 	blocked := waiting(rival)
 	p.heal()
 	p.settle()
+	// The contender's request may have waited in the store, behind an open transaction of the victim.
+	// The lock is then granted only now, but the lease may count from when the request was sent.
+	// Release a lease that is mostly over, because it might expire before it is challenged.
 	if blocked {
 		p.wait(p.brief(), none(waiting, rival))
 		if left := status(rival).Validity; left > 0 && left < timing.MinRivalValidity(p.Lease) {
@@ -256,11 +258,12 @@ func (p *player) unblock() {
 	}
 }
 
-// settle waits briefly until the victim has reacted to the start or the end of the fault; see
-// settled. If leases are fixed, the wait is not extended when the host stalls, because a lease
-// would expire meanwhile.
+// settle waits briefly until the victim has reacted to the start or the end of the fault, as
+// player.settled defines it.
 func (p *player) settle() {
 	if p.fixed() {
+		// Unlike p.await, p.wait is not extended when the host stalls. A fixed lease would expire
+		// during a longer wait.
 		p.wait(timing.FixedSettle(p.Lease), p.settled)
 	} else {
 		p.await(p.brief(), p.settled)

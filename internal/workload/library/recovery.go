@@ -20,8 +20,8 @@ import (
 // recoverWith plays the recovery. It begins with the calls of the given continuation, which may be
 // empty.
 func (p *player) recoverWith(continuation script.Sequence) {
-	// If the fault fired during a challenge, the observer may have been granted the lock, and the
-	// halted player did not release it.
+	// The observer may still hold the lock. If the fault fired during a challenge, the player halted
+	// before it could release the observer's lease.
 	p.release(where(p.of[observer], holding)...)
 	if len(continuation) > 0 {
 		p.continueWith(continuation)
@@ -33,11 +33,11 @@ func (p *player) recoverWith(continuation script.Sequence) {
 // continueWith makes the calls of the continuation s, and tests the state in which they leave the
 // lock.
 func (p *player) continueWith(s script.Sequence) {
-	// First remove two other reasons why a lease might end during the calls. Wait until the victim's
-	// session can no longer expire because of the fault. And replace the fixed leases on a
-	// semaphore's other permits, which may be about to expire.
+	// Make sure that nothing but the continuation's calls can change the state of the lock.
 	p.step(script.StepContinue, func() {
+		// Wait until the victim's session can no longer expire because of the fault.
 		p.sleep(p.sessionAtRisk())
+		// On a semaphore, replace the fixed leases on the other permits, which may soon expire.
 		if !holding(p.rival()) {
 			p.fill()
 		}
@@ -52,8 +52,8 @@ func (p *player) continueWith(s script.Sequence) {
 	if some(p.stale, p.of[victim]) && !some(p.current, p.ofRoles) && !some(waiting, p.ofRoles) {
 		p.acquireFor(p.victimTimeout())
 	}
-	// If the victim has a new lease beside a stale one, the remains of the stale lease must not end
-	// the new one.
+	// If the victim has a new lease beside a stale one, the new lease must last. The library's state
+	// for the stale lease, such as a timer, must not end it.
 	if again := where(p.of[victim], p.current); len(again) > 0 && some(p.stale, p.of[victim]) {
 		p.keep(again...)
 	}
@@ -74,9 +74,11 @@ func (p *player) resolve() {
 	// The end of the fault may just have freed the lock, so give a waiting contender a moment.
 	// Canceling its acquire in the middle of a grant would amount to a second fault.
 	p.wait(p.brief(), none(waiting, rival))
-	// A long fault or a slow victim may have used up the contender's fixed lease, which is then
-	// released unchallenged. But if a stall of the host used up the lease, the contender keeps it,
-	// so that the challenge marks the probe as skipped and the probe is run again.
+	// A long fault or a slow victim may have used up the contender's fixed lease. Such a lease is
+	// released without a challenge.
+	//
+	// The lease is kept if a stall of the host used it up. The challenge then marks the probe as
+	// skipped, and the probe is run again.
 	usedUp := p.fixed() && p.outlived(rival) && !p.starved()
 	if waiting(rival) || usedUp {
 		p.release(rival)
@@ -86,7 +88,8 @@ func (p *player) resolve() {
 	} else {
 		p.challenge()
 	}
-	// If another client has been granted the lock since, the victim now acts on its old leases.
+	// The victim may still have leases although the lock has since been granted to another client.
+	// Let the victim use those stale leases.
 	if stale := where(where(p.of[victim], holding), p.superseded); len(stale) > 0 {
 		p.releaseStale(stale)
 	}
@@ -144,13 +147,13 @@ func (p *player) installRival() bool {
 	return holding(p.rival())
 }
 
-// awaitLossSignal waits until the victim knows that the leases of the set have ended. If no loss
-// signal is required (see mustSignalLoss), it waits only for the next renewals. A library that
-// signals a loss at all does so when a renewal fails.
+// awaitLossSignal waits until the victim knows that the leases of the set have ended.
 func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
 		p.await(p.victimTimeout(), none(p.unaware, set...))
 	}
+	// Even if no loss signal is required, wait for the next renewals. A library that signals a loss
+	// at all does so when a renewal fails.
 	p.wait(timing.NextRenewals(p.probe.Profile.RenewEvery.D()), none(p.unaware, set...))
 }
 
@@ -164,8 +167,9 @@ func (p *player) handOn() {
 		p.release(own...)
 	}
 	next := p.start(observer, blocking)
-	// If the victim is still waiting, the observer waits beside it, and either may be first. A
-	// grant to the observer shows that the lock was free, and the victim then gets another chance.
+	// If the victim is still waiting, the observer waits beside it, and either may get the lock
+	// first. A grant to the observer shows that the lock was free. The observer then releases the
+	// lock, so that the victim can get it after all.
 	if some(open, own) {
 		p.await(p.victimTimeout(), func() bool { return !some(waiting, own) || holding(next) })
 		if holding(next) {
@@ -176,10 +180,11 @@ func (p *player) handOn() {
 		p.release(where(own, holding)...)
 	}
 	p.awaitTakeover(next)
-	// A lock that never expires stays taken after a failed release, until the holder repeats the
-	// release. That is no bug, because the holder got an error, so the victim repeats its release
-	// now. The release is not repeated if the victim still sends requests for the lock. Renewing a
-	// lease after its release is a bug, which the repeated release would hide.
+	// A lock that never expires stays taken after a failed release. That is no bug, because the
+	// holder got an error and can repeat the release. So the victim repeats it now.
+	//
+	// But the victim must first have stopped sending requests for the lock. If it still renews the
+	// lease, that is a bug, which the repeated release would hide.
 	if !holding(next) && p.silent() {
 		p.begin(history.OpRepeat, own...)
 	}
@@ -199,9 +204,9 @@ func (p *player) reuse() {
 		p.takeTurn(victim, subject.Options{Shared: true})
 	}
 	a := p.takeTurn(victim, blocking)
-	// After a fault of the store, a broken connection in the victim's pool may cost this lease, or
-	// make its release fail. The checker excuses that only during the time allowed for
-	// reconnecting, so the victim takes another turn once that time is over.
+	// After a fault of the store, the victim's pool may have broken connections. The victim may then
+	// have lost the lease of this turn, or failed to release it. The checker excuses that only during
+	// the time allowed for reconnecting, so the victim takes another turn once that time is over.
 	kept := released(a) && !p.superseded(a)
 	reconnecting := p.fault.healedAt + limits.StartupTime - p.Now()
 	if !kept && p.fault.Target == fault.Store && reconnecting > 0 {

@@ -18,7 +18,7 @@ import (
 
 // playSequence plays a generated script. After the calls of s, it ends all acquires that are still
 // open, and the lock must become free. Then the victim and the contender must each be able to take
-// and keep the lock again, if s has an acquire of that role.
+// and keep the lock again. A role that never acquires in s is left out of that test.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
 	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
@@ -41,10 +41,11 @@ func (p *player) playSequence(s script.Sequence) {
 	})
 }
 
-// makeCalls makes the calls of s. The argument last is the step in which faults begin, or the zero
-// Step. Unless it is zero, the last call of s is made as that step, with the probe's faults armed.
-// After each call, a waiter gets the lock if the lock is free, and the observer challenges all
-// leases.
+// makeCalls makes the calls of s. After each call, a waiter gets the lock if the lock is free, and
+// the observer challenges all leases.
+//
+// If the given step is not zero, the last call of s is made as that step, with the probe's faults
+// armed.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
 	// mayExpire reports whether the probe itself has given a lease a reason to expire.
 	mayExpire := p.probe.HasFault()
@@ -96,8 +97,10 @@ func (p *player) makeCall(c script.Call) {
 		p.letWaitersErr()
 	case script.VerbRenew:
 		// Let a fixed lease age first, because a renewal directly after the grant could not show that
-		// it extends the lease. Skip the wait if whileBusy has delayed a request, because that
-		// request would have to be held back for the whole wait.
+		// it extends the lease.
+		//
+		// Do not wait if whileBusy has delayed a request. That request would have to be held back for
+		// the whole wait.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}
@@ -135,12 +138,12 @@ func (p *player) makeCall(c script.Call) {
 	}
 }
 
-// drain ends a sequence. If the library renews its leases, drain first keeps them for longer than
-// one lease lasts. That shows whether the calls have broken the renewals. Then drain releases the
-// leases one by one, the newest first, and lets each waiter have its turn. Finally the lock must be
-// free, even for a caller that only tries it.
+// drain ends a sequence. It releases the leases one by one, the newest first, and lets each waiter
+// have its turn. Finally the lock must be free, even for a caller that only tries it.
 func (p *player) drain() {
 	p.awaitNext()
+	// Keep the leases for longer than they would last without renewal. That shows whether the calls
+	// of the sequence have broken the renewals.
 	if !p.fixed() && some(holding, p.ofRoles) {
 		p.pass()
 	}
@@ -174,8 +177,8 @@ func (p *player) awaitNext() {
 	}
 }
 
-// letWaitersErr waits briefly while a client holds the lock. A faulty lock thus has the time to
-// grant the lock to a waiter too.
+// letWaitersErr gives a faulty library a moment in which to grant a waiter the lock that another
+// client still holds. It returns as soon as no client is waiting.
 func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
 // releaseOrRepeat ends the acquires of the set. If an earlier release has failed, it repeats that
@@ -195,7 +198,8 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 	p.release(set...)
 }
 
-// pass plays script.VerbPass, which lets one and a half leases pass.
+// pass plays script.VerbPass, which lets so much time pass that a lease expires unless it is
+// renewed.
 func (p *player) pass() {
 	p.sleep(instant)
 	// A fixed lease expires meanwhile. A waiter takes the lock over; if nobody waits, the observer

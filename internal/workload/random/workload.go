@@ -147,21 +147,20 @@ func (w *worker) solitaryTurn() {
 	}
 }
 
-// pace returns the time scale of hasty turns, the very short turns of some behaviors (see
-// hastyTurn). The scale is about one round trip of the client that is farthest from the store.
-// Hasty clients therefore change the lock's record during most of that client's round trips. This
-// tests whether a distant client can keep its lease although the record keeps changing between the
-// client's read and its write.
+// pace returns the time scale of hasty turns, the very short turns of some behaviors. The scale is
+// about one round trip of the client that is farthest from the store. The lock's record then often
+// changes between that client's read and its write. That tests whether a distant holder can still
+// keep its lease.
 func (w *worker) pace() time.Duration {
-	// The pace is at least ttl/shortest, because faster turns would take too long to simulate.
+	// The pace is at least a fiftieth of a ttl, because faster turns would take too long to simulate.
 	const shortest = 50
 	return max(w.scenario.World.MaxDistance()*3/2, w.ttl/shortest)
 }
 
-// hastyTurn is the very short turn of a client with a hasty behavior (see pace). The client holds
-// the lock only for a moment. The behaviors differ in how they wait: Impatient and ShortLived
-// clients give up soon, a CrashLooping client crashes soon, and a Busy client waits as in an
-// ordinary turn. A ShortLived client is also closed and opened anew after each turn.
+// hastyTurn is a very short turn, in which the client holds the lock only for a moment. The
+// behaviors that take such turns differ in how they wait: Impatient and ShortLived clients give up
+// soon, a CrashLooping client crashes soon, and a Busy client waits as in an ordinary turn. A
+// ShortLived client also replaces its Locker after each turn.
 func (w *worker) hastyTurn() {
 	i := w.anyLock()
 	step := w.duration("hasty", w.pace())
@@ -215,9 +214,8 @@ func (w *worker) turn() {
 	}
 }
 
-// The method use holds lock i, for which g is the grant and o has the options of the acquire. It
-// then ends the grant by a release, a downgrade or a crash, or by abandoning the lease after the
-// lease has expired.
+// This method is the part of a turn after the grant. It holds lock i, which was granted as g with
+// the options o. It then releases the lease, downgrades it, crashes, or lets the lease expire.
 func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
@@ -309,8 +307,8 @@ func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 // abandon gives up the grant g without a release, so that another client has to take the lock over.
 // The lease of g must have ended (see worker.ended).
 //
-// An external subject does release the lease, but only one ttl later. The release is needed because
-// a library may keep a local mutex locked, or a thread running, until then.
+// An external subject does release the lease, but only one ttl later. Without a release, its
+// library might keep a local mutex locked, or a thread running, forever.
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
@@ -384,8 +382,8 @@ func (w *worker) useResource(g *call.Grant) {
 	w.do(call.Invocation{Op: history.OpWrite, Grant: g})
 }
 
-// mayAsk sometimes asks the lease of g for how long the lease is still valid. It does nothing if
-// the lease has no method for that question. The answer is recorded for the checker.
+// mayAsk sometimes asks the lease of g how much time it has left. It does nothing if the lease has
+// no method for that question. The answer is recorded for the checker.
 func (w *worker) mayAsk(g *call.Grant) {
 	if _, ok := g.Lease().(subject.ValidityChecker); ok && w.chance("ask", w.workload.Ask) {
 		w.do(call.Invocation{Op: history.OpAsk, Grant: g})
@@ -408,7 +406,7 @@ func (w *worker) holdAnother(held int) {
 }
 
 // holdAndCrash holds lock i under the grant g for a random part of a ttl, and then crashes the
-// client. The client restarts later. If the lease ends before that time, the client does not crash.
+// client. The client restarts later. If the lease ends during the hold, the client does not crash.
 //
 // The time that a takeover needs is measured from the crash, and depends on how long ago the lease
 // was renewed. The length of the hold is therefore uniformly distributed, so that the crash can

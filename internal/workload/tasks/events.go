@@ -25,8 +25,8 @@ type taskTracker struct {
 	// The field "done" is the pattern of --done. It matches where a task ends, and captures the
 	// task's ID. It is nil if the user gave none.
 	done *regexp.Regexp
-	// log has the events so far, grouped by task, for the script to wait on. The group's lock guards
-	// it.
+	// log has the events so far, by task. The script waits for conditions on it. The mutex of the
+	// replica.Group guards it.
 	log worklog.TaskLog
 }
 
@@ -55,17 +55,17 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 	return ""
 }
 
-// noteTask records that r has begun or finished a task, if one of the texts matches --task or --done.
-// For a line of output, the only text is the line. For a request, the texts are the request alone and
-// the request with its reply. The argument "at" is the time of the event, or 0 for the current time.
-// noteTask returns the task's ID, or "" if nothing matched.
+// noteTask records that r has begun or finished a task, if one of the texts matches --task or
+// --done. It returns the task's ID, or "" if nothing matched.
 //
-// A text may match both patterns with the same ID. If r is running that task, the text only ends the
-// task. Otherwise the text both begins and ends it.
+// The texts are either one line of output, or a request without and with its reply. The argument
+// "at" is the time of the event, or 0 for the current time.
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	begun := g.taskID(g.tasks.begins, texts...)
 	done := g.taskID(g.tasks.done, texts...)
 	g.Lock()
+	// A text may match both patterns with the same ID. If r is running that task, the text only ends
+	// the task. Otherwise the text both begins and ends it.
 	onlyEnds := begun == done && g.tasks.log.Running(r.Index(), done)
 	g.Unlock()
 	if begun != "" && !onlyEnds {
@@ -83,10 +83,11 @@ func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record
 	return history.OpOutput, g.noteTask(r, 0, line) == ""
 }
 
-// noteRequest records the task that q begins or ends, if any. If the transaction of q has not
-// committed yet, it returns false, and package replica calls it again later. It must wait for the
-// commit because the task log cannot take an event back after a rollback.
+// noteRequest records the task that q begins or ends, if any. It returns false to make package
+// replica pass q again later.
 func (g *group) noteRequest(q wire.Request) bool {
+	// The transaction of q has not committed yet. Wait for the commit, because the task log could not
+	// take the event back after a rollback.
 	if q.Outcome() == wire.Applied && q.TookEffect() == 0 {
 		return false
 	}
@@ -96,9 +97,7 @@ func (g *group) noteRequest(q wire.Request) bool {
 	return true
 }
 
-// noteTaskRequest records the task that the request q begins or ends. q must have taken effect. The
-// proxy's log shortens long values, and marks the cut with "..". If that has happened to the task's
-// ID, noteTaskRequest stops the script with a set-up error.
+// noteTaskRequest records the task that the request q begins or ends. q must have taken effect.
 func (g *group) noteTaskRequest(q wire.Request) {
 	r := g.Replicas()[q.Client]
 	at := q.Sent
@@ -107,6 +106,8 @@ func (g *group) noteTaskRequest(q wire.Request) {
 		// before the task existed, so date the event from now.
 		at = g.Now()
 	}
+	// The proxy's log shortens long values, and marks the cut with "..". A shortened ID is a set-up
+	// error.
 	if id := g.noteTask(r, int64(at), q.Text, q.Text+replica.Arrow+q.Reply); strings.Contains(id, "..") {
 		g.Stop(g.Failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
 			"use IDs of fewer than 20 characters, or match lines of output", id))

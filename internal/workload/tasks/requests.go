@@ -36,14 +36,13 @@ type requestKinds struct {
 	withReply bool
 
 	mu sync.Mutex // guards previous
-	// The array previous has the kind of each replica's last request, other than the start or commit
-	// of a transaction.
+	// This array has, for each replica, the kind of its last request. The start and the commit of a
+	// transaction do not count.
 	previous [script.Roles]string
 }
 
-// The method named "of" returns the kind of q. The kind is the operation, a colon, and the first
-// words of the arguments with # for each number or ID, as in "DEL: job:#". All commits look alike, so
-// the kind of a commit also includes the kind of the request before it.
+// This method returns the kind of q. The kind is the operation, a colon, and the first words of the
+// arguments with # for each number or ID, as in "DEL: job:#".
 //
 // The kind is "" for a request that has no effect by itself: the start of a transaction, or a command
 // that Redis only queues until the commit.
@@ -59,6 +58,7 @@ func (k *requestKinds) of(q wire.Request) string {
 	case "BEGIN", "MULTI":
 		return ""
 	case "COMMIT", "EXEC":
+		// All commits look alike, so tell them apart by the request that came before.
 		return kind + ", after " + k.previous[q.Client]
 	}
 	k.previous[q.Client] = kind
@@ -101,9 +101,9 @@ func Requests(m history.TaskProfile, step string) []string {
 	return strings.FieldsFunc(map[string]string{Claim: m.Claim, Ack: m.Ack}[step], func(c rune) bool { return c == '\n' })
 }
 
-// chooseRequests returns the function with which the proxies pick the request for the fault of p. The
-// function returns fault.ChosenRequests for a request of the kind that p aims at. For other requests
-// it returns fault.AllRequests, which here means no particular class.
+// chooseRequests returns the function by which the proxies recognize the requests that the fault of
+// p is aimed at. That function gives those requests the class fault.ChosenRequests. All others get
+// fault.AllRequests, which here means no particular class.
 func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}
 	all := Requests(p.Profile.Work.Tasks, p.Point.Step)
@@ -118,8 +118,7 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 // measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
 // just after the given task runs. m.Ends must be set already.
 func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*worklog.TaskRun, secrets *redact.Redactor) {
-	// The constant reach is how close to a task run a request must be to count as a part of the claim
-	// or acknowledgment.
+	// A request must be this close to a task run to count as a part of the claim or acknowledgment.
 	const reach = 5 * limits.WorkSlack
 	// readDelay is how late a line of output may be recorded. The line that ends a task can therefore
 	// seem to come after the request that acknowledges the task.
@@ -141,10 +140,11 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 }
 
 // closeRequests returns the kinds of requests that are close to most of the task runs, the closest
-// kind first. A request is close to a task run if the same replica sent it, and the time between the
-// two is less than the argument reach. The function distance returns that time. It looks at one side
-// of the task run, before or after, and returns a negative time for a request on the opposite side.
-// There must be at least one task run.
+// kind first. There must be at least one task run.
+//
+// A request is close to a task run if the same replica sent it, and distance(request, run) is less
+// than the given reach. The distance is a time on one side of the task run, either before or after
+// it. For a request on the other side, the distance is negative.
 func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.Duration, kinds *requestKinds,
 	distance func(wire.Request, *worklog.TaskRun) time.Duration) []string {
 	// A kind is left out if it has more than this many requests per task run. It is probably a poll,
@@ -162,8 +162,8 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 		if kind == "" || len(alike) > maxPerRun*len(runs) {
 			continue
 		}
-		// For each task run, find the distance of the closest request of this kind. The argument
-		// reach caps the distance.
+		// For each task run, find the distance of the closest request of this kind. If no request is
+		// within reach, the distance equals the reach.
 		closest := slices.Repeat([]time.Duration{reach}, len(runs))
 		for i, r := range runs {
 			for _, q := range alike {
@@ -173,9 +173,9 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
-		// A scheduler polls for the tasks that are due, possibly well before it runs them. So a kind
-		// counts at any distance if it looks like such a poll: it sometimes finds nothing, and it
-		// succeeds about once for each task.
+		// A scheduler fetches the tasks that are due, possibly well before it runs them. So a kind
+		// counts at any distance if it looks like such a fetch: it succeeds about once for each task,
+		// and sometimes finds nothing. The fetches that find nothing are a separate kind.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
 		// The usual distance is the one within which two thirds of the task runs have such a request.
 		if d := closest[len(closest)*2/3]; d < reach || findsTasks {

@@ -60,9 +60,11 @@ type Hold struct {
 	// Reacquired means that the acquire may have returned a lease that the client already had. The
 	// hold may then repeat that lease's token instead of having a greater token.
 	Reacquired bool
-	// Gap is a part of End in which the hold cannot have ended. A gap arises when a release has an
-	// unknown outcome. The release can take effect only until Gap.From, and the lease cannot expire
-	// before Gap.To. There is no gap unless Gap.From is before Gap.To. Only [Lease] uses Gap.
+	// Gap is a part of End in which the hold cannot have ended. There is no gap unless Gap.From is
+	// before Gap.To. Only [Lease] uses Gap.
+	//
+	// A gap arises when a release has an unknown outcome. Either the release ended the hold, at the
+	// latest at Gap.From, or the lease expired, at the earliest at Gap.To.
 	Gap Interval
 }
 
@@ -97,18 +99,19 @@ type Model interface {
 // A step is one thing that happens to a hold, such as its acquire or its end. Porcupine passes
 // steps to the model as the inputs of operations.
 type step struct {
-	// verb says what happens. It is one of the constants acquires and ends, or one of the further
-	// verbs in lease.go.
+	// verb says what happens, such as "acquires" or "ends". There are further verbs in lease.go.
 	verb string
 	*Hold
 	// turn orders the step among other steps that happen at the same instant.
 	turn turn
 }
 
-// A turn is the place of a step among the steps at the same instant. Porcupine would try
-// simultaneous steps in every order, which is slow. Often one order is known to be the most
-// favorable to the lock, so that no other order needs to be tried. For example, if one hold ends at
-// the instant at which another begins, the end should come first. See withoutTies.
+// A turn is the place of a step among the steps at the same instant. It has nothing to do with a
+// client's turn in a random run.
+//
+// Porcupine would try simultaneous steps in every order, which is slow. Often one order is known to
+// be the most favorable to the lock, so that no other order needs to be tried. For example, if one
+// hold ends at the instant at which another begins, the end should come first. See withoutTies.
 type turn int8
 
 const (
@@ -124,13 +127,12 @@ const (
 )
 
 // operation returns the porcupine operation for a step of h that takes effect at some instant in
-// the interval during.
-//
-// The given turn is replaced by anyTurn in two cases. The first is an interval that is longer than
-// an instant, because a turn orders only the steps at one instant. The second is a hold that may
-// have ended by the time of its grant, because the turns could put the end of that hold before its
-// own acquire.
+// the given interval.
 func operation(verb string, h *Hold, during Interval, turn turn) porcupine.Operation {
+	// Ignore the given turn in two cases:
+	//   - The hold may have ended by the time of its grant. The turns could then put the end of the
+	//     hold before its acquire.
+	//   - The interval is longer than an instant. A turn orders only the steps at one instant.
 	if h.Kind == Granted && h.End.From <= h.Acquire.To || during.From < during.To {
 		turn = anyTurn
 	}

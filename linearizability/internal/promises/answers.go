@@ -22,12 +22,13 @@ import (
 //	hold     |==================|
 //	answer        not valid         valid        both are wrong
 //
-// A lease may answer "not valid" up to NoticeSlack before the recorded end of its hold, because the
-// holder may be notified of the end that much later. With the promise Exact, the remaining time
-// that a valid lease reports is checked too.
+// The recorded end of a hold is when the holder was notified, which may be up to NoticeSlack after
+// the lease ended. So "not valid" is accepted that much before the recorded end.
+//
+// With the promise Exact, the remaining time that a valid lease reports is checked too.
 func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	asked := 0
-	// The map renewed has, for each grant ID, the latest invoke or result of a renewal so far.
+	// For each grant ID, keep the latest event of a renewal so far, be it an invoke or a result.
 	renewed := map[int64]*history.Event{}
 	for i := range x.Events {
 		switch e := &x.Events[i]; {
@@ -54,8 +55,9 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 }
 
 // wrongAnswer records a violation for event i, which is a wrong answer to a query of a lease's
-// validity. cause is the event that contradicts the answer, or -1. size is by how much time the
-// answer is off, and format and args complete the sentence "the lease said that it is ...".
+// validity. The cause is the event that contradicts the answer, or -1. The size is the time by
+// which the answer is wrong. The format and its arguments complete the sentence "the lease said
+// that it is ...".
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
 	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
@@ -120,15 +122,13 @@ func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) 
 // checkRemaining checks that event i, a query that was answered with "valid", does not report more
 // remaining time than the lease can have. renewal is the latest invoke or result of a renewal
 // before the query, or nil if there is none.
-//
-// The lease can last for at most one ttl after the last renewal returned, or after the acquire
-// returned if there was no renewal. Margins for clock drift and NoticeSlack are added. While a
-// renewal is in flight, the lease may report a whole ttl plus the margins, because the renewal may
-// have extended the lease just now.
 func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Params) {
 	e := &x.Events[i]
 	last := cmp.Or(renewal, x.ByGrant[e.Grant].Acquire.Result)
+	// A new or just renewed lease lasts for at most one ttl, plus margins such as for clock drift.
 	limit := limits.LongestOwnLease(p)
+	// Subtract the time since the last renewal, or else the acquire, returned. Subtract nothing while
+	// a renewal is in flight, because that renewal may have extended the lease just now.
 	if last.Phase != history.Invoke {
 		limit -= e.Earliest() - last.Time()
 	}
@@ -164,15 +164,16 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 		if wrong == "" && (k.Op == history.OpInspect || ret.Phase == history.Fail) {
 			wrong, proof = x.checkHolder(k, disturbances, p)
 		}
-		// The call counts as judged if it said who holds the lock or whether it is held, or if a
-		// mistake was found. A call that only returned an error is exempt if a fault or a slow server
-		// may have caused the error.
+		// Tally the call. It counts as judged if it gave an answer about the holder, or if a mistake
+		// was found.
 		switch {
 		case wrong != "" || ret.Phase == history.OK || ret.Held:
 			x.tally.Count(index.NotExempt)
 		case !undisturbed(disturbances, k.Client, k.From, k.To):
+			// The call only returned an error, which a fault may have caused.
 			x.tally.Count(index.ExemptDisturbed)
 		case ret.Requests == 0:
+			// The call only returned an error, which a slow server may have caused; see checker.measured.
 			x.tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
@@ -186,17 +187,19 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 	return x.result(first, "%s about the holder of a lock, none wrong", humanize.Counted(checked, "answer"))
 }
 
-// checkWaitLimit checks the reason that the call k gave for failing. An acquire must not claim to
-// have reached its wait limit before it has. And an acquire that did reach its limit, while another
-// client held the lock all the time, must report the lock as held.
+// checkWaitLimit checks the reason that the call k gave for failing. There are two rules:
+//
+//   - An acquire must not report a timeout before its wait limit has passed.
+//   - If an acquire reached its limit while another client held the lock all the time, it must
+//     report the lock as held.
 //
 // wrong describes the mistake, and is "" if there is none. proof is the event of the grant that
 // contradicts the answer, or -1.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// The acquire should report "held" as a definite failure. It may instead report "held" together
-	// with an unknown outcome, but only if some client was disturbed during the call.
+	// A report that the lock is held normally counts only if the acquire has definitely failed. If
+	// some client was disturbed during the call, the report also counts with an unknown outcome.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire must have seen the holder if it sent requests, was not very short, and was
 	// undisturbed.
@@ -223,9 +226,9 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 }
 
 // heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
-// none. The argument known is the number of grants that had returned when the caller's acquire or
-// inspect began. Only the last four of those grants are examined. Overlooking an older grant may
-// hide a violation, but cannot invent one.
+// none. The caller passes the number of grants that had returned when the acquire or inspect under
+// test began. Only the last four of those grants are examined. Overlooking an older grant may hide
+// a violation, but cannot invent one.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
 	for _, g := range l.Grants[max(0, known-4):known] {
 		if g.LastHold().From < from && g.LastHold().To > to && to < g.Expiry {
@@ -283,10 +286,10 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 }
 
 // checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. The
-// argument known is the number of grants of l that had returned when the call began. The token must
-// not be less than the token of the last of these grants. If ret names a holder, it must also have
-// a token, and that token must not belong to another client. The results are as for checkHolder.
+// caller passes the number of grants of l that had returned when that call began. The results are
+// as for checkHolder.
 func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
+	// The token must not be less than that of the last grant before the call.
 	if known > 0 {
 		if g := l.Grants[known-1]; ret.Token < g.Token {
 			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)",
@@ -296,6 +299,7 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	if ret.Holder == nil {
 		return "", -1
 	}
+	// An answer that names a holder must have a token, and not the token of another client.
 	if ret.Token == 0 {
 		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}

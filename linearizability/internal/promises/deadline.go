@@ -13,17 +13,18 @@ import (
 )
 
 // checkDeadline judges and tallies one case in which a client had to do something within the time
-// limit d. The arguments from and to are when the case began and ended. checkDeadline returns the
-// deadline, and whether the deadline was missed. Pauses of the client and late timers extend the
-// deadline, and a case that is in time only for that reason is tallied as exempt.
+// limit d. The case lasted for the interval [from, to]. checkDeadline returns the deadline, and
+// whether the deadline was missed.
 //
-// The argument early says how to tally a case that ended within d. The caller passes NotExempt if
-// the client did what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
+// The last argument is what to tally if the case ended within d. The caller passes NotExempt if the
+// client did what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
 		return from + d, false
 	}
+	// Extend the deadline by the client's pauses, the host's stalls, and the time by which a timer
+	// may fire late. A case that meets only this extended deadline is exempt.
 	due = x.Deadline(client, from, d)
 	if to <= due {
 		x.tally.Count(index.ExemptStalled)
@@ -91,11 +92,12 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 // measured reports whether the store can be assumed to have responded promptly to a call. The
 // argument ret is the event with which the call returned.
 //
-// A result normally has the number of requests that its call sent. The executor leaves that number
-// out to mark a call during which the server was slow although no fault was injected. Some
-// histories, such as those of libraries and programs whose requests the executor cannot count, have
-// no request counts at all. In those, every call counts as measured, and only Params.Disturbed can
-// excuse a slow call.
+// The executor records with each result how many requests the call sent. If the server was slow
+// during a call although no fault was injected, the executor marks the call by leaving that number
+// out.
+//
+// Some histories have no such numbers at all, because the executor cannot count the subject's
+// requests. In those histories every call counts as measured.
 func (x *checker) measured(ret int) bool { return !x.HasRequestCounts || x.Events[ret].Requests > 0 }
 
 // cutShort returns ExemptCutShort if k has no result, because its client crashed or the history

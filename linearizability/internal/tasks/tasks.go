@@ -67,8 +67,8 @@ func excuse(s *verdict.Symptom, lacks string) {
 }
 
 // runsOnce checks that no task begins more often than it was submitted. With at-least-once
-// delivery, each attempt that was interrupted excuses one further attempt, which is then only a
-// limitation.
+// delivery, a task may be repeated once for each of its attempts that was interrupted, for example
+// by a crash. Such a repetition is only a limitation.
 func runsOnce(p *timeline.Pass) {
 	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -79,8 +79,8 @@ func runsOnce(p *timeline.Pass) {
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// Take the attempts up to and including t.Runs[n], and leave out those that had been
-			// interrupted by the time that t.Runs[n] began.
+			// Find the attempts that count against at-least-once delivery. They are the attempts up to
+			// and including this repetition, except those that had been interrupted when it began.
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
@@ -109,9 +109,9 @@ func noneIsLost(p *timeline.Pass) {
 	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
-	// The timeout counts from when the replicas had begun the last of the load's tasks, or from the
-	// start of the drain if that is later. Until then, a task may just have been waiting for its
-	// turn.
+	// While the replicas work off a backlog, a task may just be waiting in the queue. So the timeout
+	// counts from when the last of the load's tasks first began, or from the start of the drain if
+	// that is later.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
 	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
 	atMostOnce := p.Contract.Delivery == history.AtMostOnce
@@ -141,9 +141,9 @@ func noneIsLost(p *timeline.Pass) {
 	}
 }
 
-// replicaGoesOn checks that no replica has stopped taking tasks. A working replica would hide a
-// stuck replica by taking all the tasks, so a probe ends by killing the replicas that do take tasks.
-// If the history then ends with a long time in which no task began, the survivors are stuck.
+// replicaGoesOn checks that no replica has stopped taking tasks. A stuck replica goes unnoticed as
+// long as another replica takes all the tasks. So a probe ends by killing the replicas that do take
+// tasks. If no task then begins for a long time, the survivors are stuck.
 func replicaGoesOn(p *timeline.Pass) {
 	h := p.Index.Events
 	var since time.Duration     // the last time that a task began, or a fault or the drain began or ended
@@ -157,8 +157,8 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// The replicas may rightly be idle if no task has been submitted since the idle time began. That
-	// is known only if the load prints the IDs of the tasks that it submits.
+	// The replicas may rightly be idle if no task has been submitted since the idle time began. The
+	// history shows the submissions only if the load prints the IDs of its tasks.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
