@@ -8,12 +8,13 @@
 // calls with up to two faults, or that of a longer random run. The verdict of a probe also lists
 // symptoms, each of which is one way in which the history broke a rule.
 //
-// The result OK applies to this history only, and is given only if the property could have failed:
-// see [verdict.Evidence]. The result Unknown never counts as OK. It means that the history cannot
-// decide the property, or that the search for a linearization gave up. A linearization is an order
-// of the operations that a correct lock could have produced. The search is done by porcupine
-// (github.com/anishathalye/porcupine), and is limited by an amount of work instead of a time, so
-// the verdict is the same on every machine.
+// The result OK applies to this history only. It is given only if the history put the property to
+// the test; see [verdict.Evidence]. The result Unknown never counts as OK. It means that the
+// history cannot decide the property, or that the search for a linearization gave up.
+//
+// A linearization is an order of the operations that a correct lock could have produced. The search
+// for one is done by porcupine (github.com/anishathalye/porcupine). It is limited by an amount of
+// work instead of a time, so the verdict is the same on every machine.
 //
 // To read the code, begin with [Check]. This package only runs the rules, and takes stalls into
 // account. Stalls are times in which the host or the server did not run. The other parts can each

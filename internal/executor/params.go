@@ -34,9 +34,9 @@ func (d *Driver) params(end time.Duration) history.Params {
 		TTL:              s.TTL.D(),
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		End:              end,
-		// The last part of a run has no faults, and is s.LivenessTTLs times the ttl long. The
-		// checker demands a grant two ttls before that part ends. A lock that is too slow then
-		// misses the deadline while the run is still being recorded.
+		// s.LivenessTTLs is the length, in ttls, of the last part of a random run, which has no
+		// faults. The checker's deadline for a grant is two ttls shorter, so that the history still
+		// covers the moment at which a slow lock misses the deadline.
 		LivenessTTLs: s.LivenessTTLs - 2,
 		PollEvery:    s.PollEvery.D(),
 		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
@@ -84,10 +84,8 @@ func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 	p.NoticeSlack = liveNoticeSlack
 }
 
-// allowForVariant adapts r.Params to the variant of the simulated world (scenario.Variant). The
-// variant says how slow the store, the network and the scheduler are, so the checker's time limits
-// are extended by those delays. In a random run, allowForVariant also describes the network to the
-// checker, if a promise of the lock depends on round trips.
+// allowForVariant extends the time limits in r.Params by the delays of the simulated store, network
+// and scheduler. The run's scenario.Variant sets those delays.
 func (r *Result) allowForVariant() {
 	p := &r.Params
 	s := r.Scenario
@@ -104,8 +102,9 @@ func (r *Result) allowForVariant() {
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
 
-	// The rest of the function describes the network. The checker needs that description only in a
-	// random run, and only if a promise is stated in round trips or depends on their length.
+	// The rest of the function tells the checker how long round trips to the store take, and when
+	// the store was out of reach. Only a random run needs that, and only if the lock has a promise
+	// about round trips.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -177,9 +176,9 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 
 // untilConnected returns the intervals of p.Disturbed, extended for a subject that opens its own
 // connections. Such a subject has its own timeouts and backoff, so the executor cannot know how
-// long it needs to recover. Instead, after each start and after each fault, a client counts as
-// disturbed until it has reached the store. The history shows that when the client is granted the
-// lock, is told that the lock is held, or renews a lease.
+// long the subject needs to recover. Instead, after each start and after each fault, a client
+// counts as disturbed until it has reached the store. A client has reached the store once it is
+// granted the lock, is told that the lock is held, or renews a lease.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
 	// The slice causes lists the intervals after which a client may have to connect. The first
 	// interval is the start of the run, for all clients. The loop below adds an interval for each
@@ -233,9 +232,9 @@ func (r *Result) dropUncheckable() {
 	}
 }
 
-// outsideRecovery reports whether f lies outside the promise history.Promises.Recovery. That
-// promise limits how long holders may overlap after a fault. It covers only the faults that lose a
-// write, or that change the lock's record behind the clients' backs.
+// outsideRecovery reports whether the promise history.Promises.Recovery says nothing about the
+// fault f. That promise limits how long holders may overlap after the store has lost a write, or
+// after someone other than a client has changed the lock's record.
 func outsideRecovery(f fault.Fault) bool {
 	covered := []fault.Effect{fault.LostWrite, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord}
 	return !slices.Contains(covered, f.Effect)

@@ -10,12 +10,11 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
-// Select marks a planned probe as optional unless some name in e.Only selects it. It does nothing
-// if e.Only is empty. A workload calls it once, after it has added its probes.
+// Select leaves out the planned probes that no name in e.Only selects, by marking them as optional.
+// It does nothing if e.Only is empty. A workload calls it once, after it has added its probes.
 //
 // The function lookUp returns the probes that a name selects; nil stands for e.LookUp. Select
-// returns an error if a name selects nothing. It does not if e.Incomplete is set, because the name
-// may then belong to a step that was never reached.
+// returns an error if a name selects nothing.
 func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	if len(e.Only) == 0 {
 		return nil
@@ -28,6 +27,7 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	}
 	for _, name := range e.Only {
 		found := lookUp(name)
+		// In an incomplete exploration, the name may belong to a step that was never reached.
 		if len(found) == 0 && e.Incomplete == "" {
 			return fmt.Errorf("%q selects no probe of this lock, by the beginning of its name or by its fault", name)
 		}
@@ -39,11 +39,8 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 }
 
 // LookUp returns the planned probe with the given name. Failing that, it returns all planned probes
-// for which Matches is true.
-//
-// If there are none, the named probe may be aimed at a request that the lock no longer sends, for
-// example after a bug fix. LookUp then returns the probes with the same fault and reaction at the
-// other requests of that step, and says so in a note.
+// for which Matches is true. Failing that too, it returns the probes whose names differ from the
+// given name only in the index of the request, and tells the user so.
 func (e *Exploration) LookUp(name string) []Planned {
 	if x := e.Find(name); x != nil {
 		return []Planned{x}
@@ -51,6 +48,8 @@ func (e *Exploration) LookUp(name string) []Planned {
 	if found := e.Where(func(x Planned) bool { return Matches(x.Probe(), name) }); len(found) > 0 {
 		return found
 	}
+	// The named probe may be aimed at a request that the lock no longer sends, for example after a
+	// bug fix.
 	step, variant := SplitName(name)
 	nearest := e.Where(func(x Planned) bool {
 		return x.Probe().Point.Step == step && strings.HasSuffix(x.Probe().Name(), "/"+variant)

@@ -7,7 +7,7 @@ type SymptomKind string
 
 // The kinds of symptoms that every lock is checked for. A loss signal is the notification by which
 // a lock tells its holder that the lease is lost. A client is undisturbed if no fault has hit it. A
-// replica, unless stated otherwise, is a running copy of an application that uses the lock.
+// replica is a running copy of an application that uses the lock.
 const (
 	// TwoHolders means that more clients held the lock than it allows.
 	TwoHolders SymptomKind = "two-holders"
@@ -17,9 +17,9 @@ const (
 	// NeverTold means that a holder got no loss signal after another client had taken over and the
 	// faults had healed, although the lock offers such a signal.
 	NeverTold SymptomKind = "never-told"
-	// ToldLate means that another client took over, and more than a lease later the former holder
-	// still believed that it had the lock and had no loss signal. Time in which the former holder
-	// was paused does not count.
+	// ToldLate means that a former holder still believed that it had the lock, and had no loss
+	// signal, for more than about one ttl after another client had taken over. Time in which the
+	// former holder was paused does not count.
 	ToldLate SymptomKind = "told-late"
 	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
 	// great as the current holder's. A resource then cannot reject the former holder.
@@ -54,7 +54,8 @@ const (
 	CallFails SymptomKind = "call-fails"
 	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
 	RequestsContinue SymptomKind = "requests-continue"
-	// ShortLease means that the lock of a crashed holder was granted again well before the declared ttl.
+	// ShortLease means that the lock of a crashed holder was granted again well before the holder's
+	// lease, of the declared length, could have expired.
 	ShortLease SymptomKind = "short-lease"
 	// StaleRenewal means that a renewal succeeded after another client had held the lock.
 	StaleRenewal SymptomKind = "stale-renewal"
@@ -70,8 +71,8 @@ const (
 	Overwrite SymptomKind = "overwrite"
 )
 
-// The kinds of symptoms for replicas of a scheduler or a queue, which take turns at tasks. See
-// docs/reference/tasks.md.
+// The kinds of symptoms for the replicas of a scheduler or a queue, which share tasks among them.
+// See docs/reference/tasks.md.
 const (
 	// RanTwice means that a task was begun more often than it was submitted.
 	RanTwice SymptomKind = "ran-twice"

@@ -17,8 +17,7 @@ import (
 )
 
 // LibraryFaults is the value of Kind.Faults for a server of which only the address is known. It
-// lists what can be injected into a subject that connects to such a server by itself: crashes, and
-// the faults that a proxy can cause without parsing the protocol.
+// lists crashes, and the faults that a proxy can cause without parsing the server's protocol.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
 // TCPPrefix begins the name of a backend that is given as a list of addresses, in the form
@@ -34,8 +33,8 @@ const dialTimeout = 10 * time.Second
 //
 // The backend has no Store, so it is for locks that use their own client library (see
 // subject.Spec.RealServer). A run gives each client a proxy in front of each server, and never
-// stops the servers. The data that the locks write is not removed afterwards. It does not disturb
-// later runs, because its names are unique to the run.
+// stops the servers. The data that the locks write is not removed afterwards. That data does not
+// disturb later runs, because each run uses new lock names.
 func Server(name, address string, more ...string) Kind {
 	addresses := append([]string{address}, more...)
 	summary := "a server at " + address

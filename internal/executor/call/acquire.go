@@ -167,7 +167,7 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 // allowGivingUp sets a.ctx and a.cleanup, and arranges for the ways in which the caller can give up
 // on the acquire. In each case the history gets an OpGiveUp event.
 //
-//   - The function that is passed to s.Began cancels a.ctx at once.
+//   - If s.Began is set, it receives a function with which the caller can cancel a.ctx at any time.
 //   - After s.GiveUpAfter, a timer cancels a.ctx.
 //   - After s.WaitLimit, the lock should return by itself. Not every lock supports a wait limit, so
 //     the timer also cancels a.ctx, but only after a further Settings.RequestTimeout.
@@ -192,8 +192,8 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 		return
 	}
 
-	// Start the timer. Calling fireEarly cuts its sleep short, which has the same effect as if the
-	// time had passed.
+	// Start the timer. Calling fireEarly makes the timer act as if its time had passed. With
+	// s.GiveUpAtWrite, that happens when the acquire first writes the lock's record.
 	timer, fireEarly := context.WithCancel(ctx)
 	if s.GiveUpAtWrite {
 		a.requests.onWrite = fireEarly
@@ -284,9 +284,9 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.add(e)
-		// The grant counts as the first poll, unless the lease is remote. A program wrote its first
-		// report before this event was recorded. Polls ignore any state that is older than
-		// lastPoll, so setting lastPoll would make them ignore that report.
+		// Later polls ignore any state of the lease from before g.lastPoll. Leave that field unset
+		// for a remote lease, because the program wrote its first report before g.from, and that
+		// report must not be ignored.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -295,8 +295,8 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	closed := c.closes != a.closes
 	c.mu.Unlock()
 	// If another goroutine closed the locker during the acquire, the close has released this lease.
-	// The close records a release only for the grants in c.grants, where g may not have been yet.
-	// So the release is recorded here.
+	// But the close records releases only for the grants that it finds in c.grants. It may have
+	// looked before g was added, so record the release here.
 	if closed && g.beginRelease(g.event.Process) {
 		g.recordRelease(history.Info, ByClose, 0)
 		return g
@@ -314,8 +314,8 @@ func (a *acquireCall) failed(err error) {
 	e.Detail = err.Error()
 	e.Refused = a.requests.refused.Load()
 	e.Requests = a.requests.sent()
-	// A program's requests are not counted in a.requests, because they do not pass through this
-	// process's lock.Store. So only the error can show that the store refused a request.
+	// e.Refused means that the store rejected a request, not that the lock was held. A program's
+	// requests bypass a.requests, so only the program's error can show such a rejection.
 	if c.run.subject.Program != nil {
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}

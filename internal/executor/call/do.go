@@ -23,8 +23,8 @@ import (
 // offer the call.
 func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// Let the caller cancel a call on a grant, and record the cancellation. An acquire handles
-	// Began by itself, in allowGivingUp.
+	// Let the caller cancel a call on a grant, and record the cancellation. For an acquire,
+	// allowGivingUp does the same.
 	if g != nil && s.Began != nil {
 		var cancel func()
 		ctx, cancel = context.WithCancel(ctx)
@@ -73,17 +73,17 @@ func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	return nil, nil
 }
 
-// callEvent returns an event about g that has no process number, fencing token or mode. Such events
-// are for the operations that are recorded only in a probe, such as OpExtend and OpCancel. The
-// history assigns those operations to no process.
+// callEvent returns an event about g for an operation such as OpExtend or OpCancel. The history
+// assigns those operations to no process, so the event has no process number. It has no fencing
+// token or mode either.
 func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
 
-// change makes a call that changes the lease of s.Grant: a renewal, a repeated release, a reentry,
-// the release of an inner lease, or a downgrade. A reentry is a second acquire by the holder, and
-// its result is the inner lease. In a probe, change records the call's invoke and return. After a
-// downgrade, change returns the new shared grant.
+// The method "change" makes a call that changes the lease of s.Grant: a renewal, a repeated
+// release, a reentry, the release of an inner lease, or a downgrade. A reentry is a second acquire
+// by the holder, and its result is the inner lease. The returned grant is nil, except after a
+// successful downgrade.
 func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// A grant has at most one inner lease. The grant can have one already if the caller canceled an
@@ -95,6 +95,7 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	if s.Shared {
 		e.Mode = history.Shared
 	}
+	// Run.Note keeps this event, and the return below, only if the run is a probe.
 	t.c.record(e)
 	var shared *Grant
 	var err error
@@ -135,8 +136,8 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	return shared, err
 }
 
-// reenter acquires the lock of g a second time, and keeps the new lease in g.inner. The argument
-// shared selects shared mode. It returns errors.ErrUnsupported if the lease has no such call.
+// reenter acquires the lock of g a second time, and keeps the new lease in g.inner. It returns
+// errors.ErrUnsupported if the lease offers no reentry in the requested mode, shared or exclusive.
 func (g *Grant) reenter(ctx context.Context, shared bool) error {
 	var inner subject.Lease
 	err := errors.ErrUnsupported

@@ -41,8 +41,8 @@ func (r *recorder) addAt(at time.Duration, e history.Event) {
 // newGrant returns the number for a new grant. Grants are numbered from 1, across all locks.
 func (r *recorder) newGrant() int64 { return r.grants.Add(1) }
 
-// grantedAfter reports whether a lock has been granted again since a certain grant. The argument is
-// an event of that grant, and names the lock.
+// grantedAfter takes any event of a grant, and reports whether the same lock has been granted again
+// since that grant.
 func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,10 +52,8 @@ func (r *recorder) grantedAfter(grant history.Event) bool {
 // newProcess returns a process number that has not been used. Processes are numbered from 0.
 func (r *recorder) newProcess() int { return int(r.processes.Add(1) - 1) }
 
-// Take returns the events whose true time lies in [since, end]. They are sorted, and their times
-// are shifted so that the start of that interval becomes 0. The result has only the events of the
-// given locks, and the events that name no lock, such as crashes. Take then empties the history, so
-// all other events are discarded.
+// Take empties the history, and returns the events of the given locks whose true time lies in
+// [since, end]. The events are sorted, and their times count from the start of that interval.
 func (r *recorder) Take(since, end time.Duration, locks []string) history.Events {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,6 +61,7 @@ func (r *recorder) Take(since, end time.Duration, locks []string) history.Events
 	h := r.history[:0] // filter in place
 	for i := range r.history {
 		e := &r.history[i]
+		// An event that names no lock, such as a crash, concerns every lock and is kept.
 		otherLock := e.Lock != "" && !slices.Contains(locks, e.Lock)
 		if otherLock || e.At < from || e.At > int64(end) {
 			continue

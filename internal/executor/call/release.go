@@ -22,11 +22,11 @@ const (
 	byDowngrade = "by downgrade" // a downgrade replaced the lease with a shared lease
 )
 
-// beginRelease records the invoke of a release, and so ends the hold. The event gets the given
-// process number. beginRelease first polls the lease a last time, so that an earlier expiry or loss
-// is recorded too. It returns false, and records nothing, if the client has crashed or a release of
-// g has already begun.
+// beginRelease records the invoke of a release under the given process number, and so ends the
+// hold. It returns false, and records nothing, if the client has crashed or a release of g has
+// already begun.
 func (g *Grant) beginRelease(process int) bool {
+	// Poll the lease a last time, so that an earlier expiry or loss is recorded too.
 	v := g.snapshot().asFinal()
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
@@ -81,9 +81,9 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	case !recorded:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
-		// A lock should not report a loss after a successful release, so record any such report.
-		// Only a program's report can be recognized. A lease in this process signals a loss by
-		// canceling its Lost context, but may also cancel that context after a normal release.
+		// A lock should not signal a loss after a successful release, so record any such signal.
+		// Only a program's signal is unambiguous. A lease in this process signals a loss by
+		// canceling its Lost context, which the lease may also do after a normal release.
 		if r, ok := g.lease.(subjects.Remote); ok {
 			r.OnLossAfterRelease(func() { c.record(g.eventOf(history.OpLost, history.Info)) })
 		}

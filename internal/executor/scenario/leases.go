@@ -28,11 +28,10 @@ func (s Scenario) Settings(client int) subject.Settings {
 	}
 }
 
-// drawLeases draws whether the clients get different settings, which has the probability
-// Workload.Spread. If they do, it returns the settings of each client, and otherwise nil.
+// drawLeases returns different lease settings for each client, or nil if all clients keep the
+// scenario's settings. Workload.Spread is the chance of different settings, in thousandths.
 //
-// Each setting is drawn between half of a limit and that limit. The limit is the scenario's own
-// setting, or less if the client's shorter ttl requires that.
+// Each setting is normally drawn between half of the scenario's value and that value.
 func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	r := sim.NewRandom(seed)
 	if s.Workload.Spread == 0 || r.Choose("spread", 1000) >= s.Workload.Spread {
@@ -48,6 +47,7 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 		l := &leases[i]
 		// A valid ttl is a whole number of milliseconds, and at least minTTL.
 		l.TTL = max(upTo("ttl", s.TTL)/Duration(time.Millisecond)*Duration(time.Millisecond), min(s.TTL, Duration(minTTL)))
+		// The other settings must also fit the client's own ttl, which may be shorter.
 		l.RenewEvery = upTo("renew", min(s.RenewEvery, l.TTL/3))
 		l.PollEvery = upTo("poll", min(s.PollEvery, l.TTL))
 		l.RequestTimeout = upTo("timeout", min(s.RequestTimeout, l.TTL))
@@ -55,10 +55,9 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the subject's promise ShortestLease or ShortestHold is a
-// constant that does not follow the ttl. It compares the promises for the scenario's ttl with those
-// for the shortest ttl of any client. A constant such as "a lease lasts 10s" was written for the
-// scenario's ttl. A client with a shorter ttl would break that promise even if the lock is correct.
+// promisesFixedLease reports whether the subject promises a length of its leases or holds that does
+// not shrink with the ttl. A promise such as "a lease lasts 10s" was written for the scenario's
+// ttl. A client with a shorter ttl would break that promise even if the lock is correct.
 //
 // s.Leases must not be empty.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
@@ -72,6 +71,7 @@ func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
 	if s.Leases[client].TTL == s.TTL {
 		return false
 	}
+	// Compare the promises for that client's settings with the promises for the scenario's own.
 	short := subject.PromisesFor(s.Settings(client))
 	s.Leases = nil
 	full := subject.PromisesFor(s.Settings(client))

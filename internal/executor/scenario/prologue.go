@@ -35,10 +35,10 @@ type Prologue struct {
 }
 
 const (
-	// prologueLeases is a number of ttls. The long hold lasts that long without faults, and then as
-	// long again while c0 is cut off. A waiter that polls once per ttl may need two ttls to take
-	// over: one until the lease expires, and one until its next poll. The third ttl shows whether
-	// c0 still claims the lock after the takeover.
+	// prologueLeases is how many ttls the long hold lasts without faults. c0 is then cut off for as
+	// many ttls again. A waiter that polls once per ttl may need two ttls to take over: one until
+	// the lease expires, and one until its next poll. The third ttl shows whether c0 still claims
+	// the lock after the takeover.
 	prologueLeases = 3
 	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
 	// client time to get the lock.

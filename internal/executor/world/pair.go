@@ -17,14 +17,14 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Pair combines the subjects a and b. The even-numbered clients of the result run the first
-// subject, and the odd-numbered clients run the second. The result has the name of the first
+// Pair combines two subjects, called its members, into one. The even-numbered clients run the
+// first subject, and the odd-numbered clients run the second. The pair has the name of the first
 // subject. It has only the abilities that both subjects have; [Unshared] lists the abilities that
 // are left out.
 //
 // Pair returns an error if the two subjects cannot share a run, for example because only one of
-// them is a program. Pair does not compare their contracts and promises, because those depend on
-// the lease settings. The function ValidateSettings of the result compares them.
+// them is a program. Their contracts and promises depend on the lease settings, so those are
+// compared only later, by the pair's ValidateSettings function.
 func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 	switch {
 	case a.UsesOracle || b.UsesOracle:
@@ -72,10 +72,9 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 }
 
 // validatePair returns an error if either subject rejects the settings, or if the subjects disagree
-// on when two clients may hold the lock at once. The subjects must have the same contract, the same
-// number of permits (simultaneous holders) and the same FencedOnly promise, because a history is
-// checked against one set of rules. The stricter rules would wrongly blame one subject, and the
-// looser rules would wrongly excuse the other.
+// on when two clients may hold the lock at once. They must agree because a history is checked
+// against one set of rules. The stricter rules would wrongly blame one subject, and the looser
+// rules would wrongly excuse the other.
 func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 	p, q := a.PromisesFor(set), b.PromisesFor(set)
 	switch {
@@ -112,12 +111,12 @@ func commonPromises(p, q history.Promises) history.Promises {
 	}
 }
 
-// commonProgram returns a Program with the capabilities that both a and b have. The result supports
-// an offset of the wall clock only if both programs do. The result has no Command, because each
-// client starts the program of its own member of the pair.
+// commonProgram returns a Program with the capabilities that both of the given programs have. The
+// result has no Command, because each client starts the command of its own member of the pair.
 func commonProgram(a, b *subjects.Program) *subjects.Program {
 	return &subjects.Program{
 		Can: slices.DeleteFunc(slices.Clone(a.Can), func(c protocol.Capability) bool { return !slices.Contains(b.Can, c) }),
+		// A fault may shift a client's wall clock only if that works for both programs.
 		WallClockErr: func() error {
 			return cmp.Or(scenario.ProgramFaultError(fault.ClockOffset, a), scenario.ProgramFaultError(fault.ClockOffset, b))
 		},
@@ -125,8 +124,8 @@ func commonProgram(a, b *subjects.Program) *subjects.Program {
 }
 
 // Unshared describes what a run of the [Pair] s leaves untested because its two members differ. It
-// returns a line of text for each such ability of a member, and a line for each member whose
-// promises are not all checked. If s is not a pair, Unshared returns nil.
+// returns a line of text for each ability that only one member has, and a line for each member
+// whose promises are not all checked. If s is not a pair, Unshared returns nil.
 func Unshared(s subjects.Subject, set subject.Settings) (lines []string) {
 	for _, m := range s.Members {
 		add := func(differs bool, what string) {

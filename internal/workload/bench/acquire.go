@@ -101,8 +101,8 @@ func (c AcquireConfig) Validate() error {
 		if !(r >= minRate && r <= maxRate) {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
-		// At a fixed rate, the samples are taken within Samples/rate seconds. That time must span a
-		// whole period of a recurring partition, or the samples could all miss the partition.
+		// At a fixed rate, the samples are taken within Samples/rate seconds. That must be at least
+		// the time from one recurring partition to the next, or no sample might meet one.
 		for _, f := range c.Faults {
 			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
 				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s",
@@ -121,8 +121,8 @@ func (c AcquireConfig) Validate() error {
 	)
 }
 
-// known returns an error if the list given has a value that the list all lacks. The argument what
-// is the noun that the error message uses for a value, such as "case".
+// known returns an error if one of the given values is not among the available ones. The error
+// message calls the value by the noun in the first argument, such as "case".
 func known[T ~string](what string, given, all []T) error {
 	for _, x := range given {
 		if !slices.Contains(all, x) {
@@ -133,8 +133,8 @@ func known[T ~string](what string, given, all []T) error {
 	return nil
 }
 
-// distinct returns an error if list has a value twice. The argument what is the noun that the error
-// message uses for a value.
+// distinct returns an error if list has a value twice. The error message calls the value by the
+// noun in the first argument, such as "rate".
 func distinct[T comparable](what string, list []T) error {
 	for i, x := range list {
 		if slices.Contains(list[:i], x) {
@@ -228,9 +228,7 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	return b.finish(ctx, err, acquireAnswer(b.Cells))
 }
 
-// acquireAnswer returns the sentences that sum up the result. They describe the first case that was
-// measured. If that case has only one cell, its sentence is short. A second sentence then describes
-// HandOff, if HandOff was measured too.
+// acquireAnswer sums up the result, with a sentence about the first case that was measured.
 func acquireAnswer(cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
@@ -247,16 +245,17 @@ func acquireAnswer(cells []result.Cell) string {
 		}))
 	}
 	first := Case(cells[0].Label(result.CaseLabel))
+	// A case with only one cell has a short sentence, which leaves room for one about HandOff.
 	if first != HandOff && count(first) == 1 && count(HandOff) > 0 {
 		return sentence(first) + " " + sentence(HandOff)
 	}
 	return sentence(first)
 }
 
-// acquire starts the clients, and calls the callback, named each, once for every row of c. The
-// callback receives the row, and a function that measures the row and adds the samples to a tally.
-// Because the callback chooses the tally, Peers can collect the samples from several calls of
-// acquire in one cell.
+// acquire starts the clients, and calls the given callback once for every row of c. The callback
+// receives the row, and a function that measures the row and adds the samples to a tally. Because
+// the callback chooses the tally, Peers can collect the samples from several calls of acquire in
+// one cell.
 func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
@@ -372,9 +371,8 @@ type turn struct {
 }
 
 // prepare returns the turns of an uncontended row: one for each sample, and one more for
-// countRequests. Each turn has a new lock, so that the turns cannot affect each other. A client may
-// remember what happened to a lock that it has used, and may then acquire that lock faster or
-// slower.
+// countRequests. Each turn has a new lock, so that the turns cannot affect each other. For example,
+// a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
 // Unless the row has a fixed rate, prepare stops after half of a.duration, and so may return fewer
 // turns. It returns at least two.
@@ -463,8 +461,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	}
 
 	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline).
-	// The ratio is taken separately for each tenth of the measurement, so that a change in the
-	// host's speed cancels out.
+	// The ratio is taken separately for each tenth of the samples. It thus compares acquires and
+	// writes from about the same time, even if the host's speed changes.
 	writes := roundMedians(stopBaseline())
 	acquires := roundMedians(t.samples)
 	if writes != nil && acquires != nil && t.stuck == 0 {
@@ -489,10 +487,10 @@ func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 	}
 }
 
-// startBaseline starts to measure the baseline, which is the time of one raw conditional write to
-// the store, without any lock library. It makes one write halfway between the starts of two
-// consecutive acquires, through the same proxy as client 0. The returned function stop ends the
-// writes and returns their durations.
+// startBaseline starts to time raw conditional writes to the store, which use no lock library.
+// Their time is the baseline with which acquires are compared. The writes are the given interval
+// apart, and fall halfway between the starts of the acquires. They use the same proxy as client 0.
+// The returned function ends the writes and returns their durations.
 //
 // No writes are made if the backend does not offer them, if a fault could make a write fail, or if
 // the user has set the rate.

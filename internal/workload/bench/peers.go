@@ -4,8 +4,8 @@ package bench
 // Failover for each lock, and then compares each lock's medians with those of the first lock. The
 // other locks are called its peers.
 //
-// The acquires are measured in rounds. In each round, every lock is measured once, which is called
-// the lock's turn.
+// The acquires are measured in rounds. In each round the locks take turns, so that every lock is
+// measured once.
 
 import (
 	"cmp"
@@ -39,28 +39,26 @@ type PeersConfig struct {
 }
 
 const (
-	// DefaultPeersSamples is the default of PeersConfig.Samples. It makes two rounds. The second
-	// round measures the locks in reverse order, so that no lock gains from being measured early or
-	// late.
+	// DefaultPeersSamples is the default of PeersConfig.Samples, and is enough for two rounds. The
+	// second round measures the locks in reverse order, so that no lock gains from being measured
+	// early or late.
 	DefaultPeersSamples = 2 * roundSamples
 	// roundSamples is the greatest number of samples that one round takes for each lock and case.
 	roundSamples = 100
 	// roundDuration is the time after which a case ends even if samples are missing.
 	roundDuration = 2 * time.Second
-	// roundFailovers, multiplied by the number of rounds, is the number of failovers to time for
-	// each subject. The failovers are all measured after the last round, in batches of
-	// roundFailovers/2 locks.
+	// roundFailovers is how many failovers are timed for each lock, for each round of acquires. The
+	// failovers themselves are not part of the rounds, and are all measured after the last one.
 	roundFailovers = 30
 )
 
 const (
-	// minDifference is the ratio that two medians must exceed for one lock to be called faster. The
-	// confidence intervals of the medians must be disjoint too. That alone is not enough, because
-	// the intervals do not account for a change in the host's speed between the locks' turns.
+	// One lock is called faster than another only if the ratio of their medians exceeds
+	// minDifference. Disjoint confidence intervals are needed too, but are not enough: the host's
+	// speed may have changed between the two measurements.
 	minDifference = 1.1
-	// maxAlike limits the uncertainty with which two locks may be called about the same. Even at
-	// the far ends of their confidence intervals, the ratio of their medians must not exceed
-	// maxAlike.
+	// Two locks are called about the same only if the ratio of their medians is at most maxAlike,
+	// even at the far ends of their confidence intervals.
 	maxAlike = 1.25
 )
 
@@ -81,7 +79,7 @@ func (c PeersConfig) rounds() (n, samples int) {
 	return n, (total + n - 1) / n
 }
 
-// acquireConfig returns what is measured in one turn of the lock t.
+// acquireConfig returns what one round measures for the lock t.
 func (c PeersConfig) acquireConfig(t Target) AcquireConfig {
 	_, samples := c.rounds()
 	return AcquireConfig{
@@ -240,9 +238,9 @@ func compare(cells []result.Cell, names []string) string {
 	return strings.Join(sentences, " ")
 }
 
-// compareCell compares the medians of the cells c and reference, and returns an outcome such as
-// result.Faster. It adds the ratio of the medians to c as a metric. The outcome becomes the remark
-// of c, unless c already has a remark. It returns "" if either cell has no median.
+// compareCell compares the median of c with the median of the reference cell. It returns an outcome
+// such as result.Faster, or "" if either cell has no median. It also adds the ratio of the medians
+// to the metrics of c, and makes the outcome the remark of c if c has none yet.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := c.Distribution().Quantile(0.5)
 	r, refOK := reference.Distribution().Quantile(0.5)

@@ -91,9 +91,8 @@ var (
 const abortedTransaction = "25P02"
 
 // failedOtherwise reports whether the requests of the failed process l show a cause of its failure
-// other than a held lock. Only the last request that the store turned down is considered. That
-// request shows another cause if it was meant as work, or if it got an SQL error that a held lock
-// does not produce, such as a deadlock. If the store turned down no request, the result is false.
+// other than a held lock. It judges by the last request of l that the store rejected. If the store
+// rejected none, the result is false.
 func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		// Skip the requests of other processes. Also skip releases, because a process that is already
@@ -107,15 +106,18 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
+			// If the rejected request was an attempt at work, the process failed in its work, and
+			// not in taking the lock. That goes for the SQL errors below too.
 			return c.Attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 			// The request succeeded, or its error merely follows from an earlier error. Look further
 			// back.
 		case slices.Contains(duplicateErrors, code[1]):
-			// A duplicate key means a held lock only for an INSERT that is not work. Replicas that
-			// race to create a table get the same error.
+			// A duplicate key means a held lock only for an INSERT, because replicas that race to
+			// create a table get the same error.
 			return q.Op != "INSERT" || c.Attempts(q)
 		default:
+			// An error that a held lock does not produce, such as a deadlock, is another cause.
 			return !slices.Contains(heldErrors, code[1]) || c.Attempts(q)
 		}
 	}
@@ -150,10 +152,6 @@ func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 
 // failsIfHeld reports whether the first run shows that the application exits with an error when
 // another replica holds the lock. A held lock must be able to explain every failure in the run.
-//
-// A job might also fail merely because it cannot run a second time. So for a job, more evidence is
-// needed: the store has refused the lock, or a process that started after the failed process has
-// succeeded.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
 	var failed bool    // a process has failed while the lock was held
@@ -174,14 +172,18 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 			return false
 		}
 	}
+	// A job might also fail merely because it cannot run a second time. So for a job, the failure
+	// counts only if it is confirmed.
 	return failed && (confirmed || !job)
 }
 
-// failsIfHeldLater is like failsIfHeld, but for any run of a job. The first run may not have shown
-// such a failure. Its second replica may have started too late to find the lock held, or may have got
-// the lock before it gave up waiting. A held lock must be able to explain every failure in the run,
-// and at least one failure must clearly be due to the lock. startup is the time from the start of a
-// process to its first unit of work.
+// failsIfHeldLater is like failsIfHeld, but for any run of a job. It is needed because the first
+// run may show no failure: the second replica may start after the lock is free again, or may get
+// the lock before giving up.
+//
+// A held lock must be able to explain every failure in the run, and at least one failure must
+// clearly be due to the lock. startup is the time from the start of a process to its first unit of
+// work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)
 	shown := false
@@ -203,16 +205,16 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 // as having lost a race between replicas that start together. The difference matters because failing
 // in such a race, for example to create a table, is a bug that must be reported.
 func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
-	// It was no race if l failed while another process was at work, and l was also late or patient.
-	// Late means that a process was already at work when l started. Patient means that a process
-	// which had worked exited while l was running.
+	// It was no race if l failed while another process was at work, and one of these is true too:
+	//   - l started late, when a process was already at work.
+	//   - l waited for so long that a process which had worked exited in the meantime.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
 	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
-	// That evidence cannot exist if a job's work is short compared with its start-up. A process that
-	// starts during the work is then not ready until the work is over. So assume that there was no
-	// race if a successful process worked for less than twice the start-up time.
+	// The test above cannot succeed if a job's work is short compared with its start-up. A process
+	// that starts during the work is then not ready until the work is over. So assume that there
+	// was no race if a successful process worked for less than twice the start-up time.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
 		finished := o.firstWork > 0 && o.exit.Phase == history.OK
 		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)

@@ -18,16 +18,17 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// mayBeFollowed reports whether p is the sort of probe that gets follow-ups. Such a probe has
-// exactly one fault, and its reaction is not Overlaps, in which the victim makes a second call. It
-// is also cheap, because it needs no process or server of its own.
+// mayBeFollowed reports whether p is the sort of probe that gets follow-ups. Such a probe has one
+// fault and no continuation. It must also be cheap to run, and so must not need a process or a
+// server of its own.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !p.IsFollowUp()
+	// With script.Overlaps, the victim already makes a further call during the fault.
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether x may be a parent. The lock must have withstood the fault of x, because
-// the follow-ups of a probe that fails would only fail again.
+// followsUp reports whether x may be a parent. x must have run without a violation, because its
+// follow-ups would only repeat that violation.
 func followsUp(x workload.Planned) bool {
 	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
 	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
@@ -44,14 +45,15 @@ func (e *planner) parents() []workload.Planned {
 	return append(slices.DeleteFunc(all, retries), last...)
 }
 
-// passedByChance reports whether the probe p has passed only by winning a race. That can happen if
-// p delays a request and cancels its call, because the server may or may not apply the request. The
-// probe that delays the reply instead shows what happens if the server does. If that probe has a
-// violation, the follow-ups of p would show the same bug again, under different IDs each time.
+// passedByChance reports whether the probe p has passed only by winning a race. If p delays a
+// request and cancels the call, it is a matter of chance whether the server applies the request.
 func (e *planner) passedByChance(p script.Probe) bool {
 	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
 		return false
 	}
+	// If the reply is delayed instead, the server always applies the request. If that probe has a
+	// violation, p was only lucky. Whichever follow-ups of p lost the race would report the same
+	// bug again, under names that change from one exploration to the next.
 	p.Fault.Effect = fault.DelayReply
 	applied := e.Find(p.Name())
 	return applied != nil && applied.Is(executor.ProbeViolation)
@@ -67,8 +69,9 @@ type outcome struct {
 	pending bool
 }
 
-// planContinuations plans every continuation that is legal after the fault of a parent. Unless the
-// argument all is true, it does so only for the first parent with each outcome.
+// planContinuations plans, for a parent, every continuation that is possible in the state that the
+// parent's fault has left. It normally does so only for the first parent with each outcome. If its
+// argument is true, it does so for every parent.
 func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
@@ -92,9 +95,10 @@ func (e *planner) planContinuations(all bool) {
 	}
 }
 
-// planSecondFaults plans every fault at each request that the victim sends only after a first
-// fault. Such a request is a retry, or has an operation that the victim never sends without a
-// fault. The function also plans the probes that cutsAfterMiscount returns.
+// planSecondFaults plans probes with two faults. The second fault is aimed at a request that the
+// victim sends only after a first fault. Such a request is a retry, or has an operation (such as
+// GET or DEL) that no run without faults has. planSecondFaults also plans the probes that
+// cutsAfterMiscount returns.
 //
 // A crash gets no second fault, because the requests that follow it are those with which the new
 // process warms up.
@@ -115,17 +119,18 @@ func (e *planner) planSecondFaults() {
 }
 
 // planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
-// the new requests of r, which are those that e.covered does not have yet.
+// the requests of r that are new, which means that e.covered does not list their kind yet.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)
 	ofVictim := func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }
-	count := map[string]int{} // the requests with each operation since the step began, as a trigger counts them
+	count := map[string]int{} // the requests so far, by operation; a fault selects its request by this count
 	index := 0                // the new requests so far
 	var previous wire.Request
 	for _, q := range where(r.Requests[span.First:], ofVictim) {
 		count[q.Op]++
-		// A retry is new even if its operation is not, except in a step that repeats its requests anyway.
+		// A retry of a request that a fault has hit is a kind of its own. But in a step that polls
+		// or renews, the same request would come again anyway, and does not count as a retry.
 		key := q.Op
 		if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
 			key = "retry of " + q.Op + " in " + step.Name
@@ -178,10 +183,13 @@ func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 // once.
 const batch = 5000
 
-// spendBudget runs further probes in stages, until the time of e.Budget is used up. The first stage
-// has all scripts that are one call longer than the default. The second has the continuations of
-// every fault, and the later stages have ever longer scripts. e.Coverage is raised only when a
-// whole stage has been run.
+// spendBudget runs further probes in stages, until the time of e.Budget is used up. The stages are:
+//
+//   - all generated scripts that have one call more than script.Depth;
+//   - the continuations of every parent;
+//   - ever longer scripts, with one more call in each stage.
+//
+// e.Coverage records a stage only once the whole stage has run.
 func (e *planner) spendBudget(ctx context.Context) error {
 	for n := script.Depth + 1; ; n++ {
 		planned := len(e.Plan())

@@ -16,10 +16,11 @@ import (
 )
 
 // lookUp returns the planned probes that a name from Only selects. For the name of a follow-up, it
-// returns the parent. It also saves the name for selectsFollowUp, unless the name is exactly that
-// of a planned probe which is not a follow-up.
+// returns the parent.
 func (e *planner) lookUp(name string) []workload.Planned {
 	parent := parentName(name)
+	// Save the name for selectsFollowUp, unless the user has named exactly one planned probe that
+	// is not a follow-up.
 	if name != parent || e.Find(name) == nil {
 		e.followed = append(e.followed, name)
 	}
@@ -29,10 +30,10 @@ func (e *planner) lookUp(name string) []workload.Planned {
 	return e.scriptInstead(parent)
 }
 
-// scriptInstead handles the name of a probe in whose step the victim no longer sends any request,
-// for example after a bug fix. It returns the probe that plays the step's script without a fault,
-// and lists the named probe as not tested. It returns nil if the step does have requests, or if the
-// named fault and reaction are never used in that step.
+// scriptInstead finds a substitute for the named probe if the victim no longer sends any request in
+// the probe's step, for example after a bug fix. The substitute plays the step's script without a
+// fault, and the named probe is listed as not tested. The result is nil if the step does have
+// requests, or if the named fault and reaction are never used in that step.
 func (e *planner) scriptInstead(name string) []workload.Planned {
 	step, variant := workload.SplitName(name)
 	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }
@@ -59,12 +60,12 @@ func parentName(name string) string {
 	return name
 }
 
-// selectsFollowUp reports whether Only selects the follow-up p. If an element of Only names a
-// follow-up, only the part after the parent's name is compared. The named parent may no longer
-// exist, in which case lookUp has selected similar probes in its place.
+// selectsFollowUp reports whether Only selects the follow-up p.
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
 		if name != parentName(name) {
+			// The name is that of a follow-up. Compare only the part after the parent's name,
+			// because that parent may no longer exist, and lookUp may have selected similar ones.
 			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
 		}
 		return workload.Matches(p, name)

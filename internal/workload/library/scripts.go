@@ -51,8 +51,8 @@ func (p *player) playScript() {
 	case script.Marathon:
 		p.hold(timing.Marathon(p.Period))
 	case script.MarathonCrash:
-		// A renewal may add to the lease instead of restarting it. The time that piles up shows
-		// only if the holder crashes and does not release.
+		// A faulty renewal may add a ttl to the time that is left, so that the lease grows ever
+		// longer. That shows only if the holder crashes, because a release would end the lease.
 		p.acquire(victim)
 		p.sleep(timing.Marathon(p.Period))
 		p.crash(victim)
@@ -92,10 +92,11 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 }
 
 // handOver releases the victim's lease, and lets the contender get the lock. The contender is still
-// waiting from an earlier call of defend. If the victim has already lost the lock, it makes a late
-// release, as in the recovery from a fault.
+// waiting from an earlier call of defend.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
+		// The victim has already lost the lock. Let it release late, as in the recovery from a
+		// fault.
 		p.awaitTakeover(p.rival())
 		p.resolve()
 		return
@@ -116,7 +117,7 @@ func (p *player) expire() {
 		return
 	}
 	// The takeover time is not known yet, so this run measures it. The observer keeps trying the
-	// lock, because its last refusal shows how long the lease lasts at least.
+	// lock, because each refusal shows that the crashed holder's lease has not expired yet.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
 	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), taken, func() {
@@ -143,14 +144,14 @@ func (p *player) twoThreads() {
 	p.release(second)
 }
 
-// longWait makes the victim wait for longer than a fixed lease lasts, and then tests its lease.
-// That exposes a library that counts the lease from the start of the wait. To keep the victim
-// waiting, the contender releases before each expiry and acquires again at once. That goes on until
-// the victim wins the lock, or has waited long enough.
+// longWait makes the victim wait for longer than a fixed lease lasts, and then tests the lease that
+// the victim gets. That exposes a library that counts the lease from the start of the wait.
 func (p *player) longWait() {
 	held := p.acquire(contender)
 	waiter := p.start(victim, blocking)
 	p.awaitQueued(waiter)
+	// Keep the victim waiting: the contender releases before its lease expires, and at once tries
+	// the lock again. Stop early if the victim wins the lock.
 	p.repeat(p.countdown(p.overstay()), func() bool { return !waiting(waiter) || !holding(held) }, func() {
 		p.wait(timing.FullTurn(p.Lease), none(waiting, waiter))
 		if waiting(waiter) {
@@ -166,8 +167,8 @@ func (p *player) longWait() {
 }
 
 // takeOverTogether lets all three roles try the lock of a crashed holder at the same instant, to
-// find a race between takeovers. It does so for many locks, because each is only one chance to hit
-// the race. The leases expire side by side, so many locks take hardly longer than one.
+// find a race between takeovers. One lock gives only one chance to hit the race, so the script uses
+// many locks. Their leases expire side by side, so that takes hardly any longer.
 func (p *player) takeOverTogether() {
 	locks := 24
 	if !p.SendsRequests() {
@@ -197,7 +198,8 @@ func (p *player) takeOverTogether() {
 	}
 }
 
-// burstSize returns the number of grants and the time after which a burst ends, whichever is first.
+// burstSize returns two limits for a burst: a number of grants, and a duration. The burst ends when
+// it reaches either limit.
 func (p *player) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
@@ -207,8 +209,8 @@ func (p *player) burstSize() (grants int32, limit time.Duration) {
 	case p.SendsRequests():
 		return 500, timing.Burst(p.Period)
 	}
-	// Without requests, only chance finds a race. The race may last for one system call, in a turn
-	// that takes milliseconds, so it takes thousands of grants to hit it.
+	// Without requests, only chance finds a race. The race may last for one system call, whereas an
+	// acquire and release take milliseconds. So it takes thousands of grants to hit the race.
 	return 5000, timing.BlindBurst(p.Period)
 }
 
@@ -221,7 +223,8 @@ const burstHold = 2 * time.Millisecond
 func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
-	// A call counts as hanging if it outlasts the whole burst, and one more call of each role.
+	// A call may have to wait until the burst is over, and then for the last call of each role. A
+	// call that takes longer than that counts as hanging.
 	timeout := limit + script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
@@ -241,8 +244,8 @@ func (p *player) burst(o subject.Options) {
 			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
-			// The lock is held. The refusal may have needed no request and taken no time, so sleep to
-			// keep the loop from spinning.
+			// The lock is held. Even a lock that has requests may refuse without sending one. In
+			// the simulator that takes no time, so without a sleep the loop might never end.
 			p.Sleep(time.Millisecond)
 		}
 		hangs.CompareAndSwap(false, !returned)

@@ -4,10 +4,11 @@ package library
 // player halts, which happens when a fault fires or the probe is aborted. While they wait, they ask
 // the holders about their leases, so that the history shows what each holder believed.
 //
-// Every wait has a time limit, and there are two kinds of limit. In the first kind, stalls of the
-// host count toward the limit, just as they use up a lease. Such a wait ends at a known point of a
-// lease. In the second kind, stalls do not count, so that a client has the whole time in which to
-// act.
+// Every wait has a time limit. The methods differ in how they treat a stall of the host:
+//
+//   - In sleep and wait, a stall counts toward the limit, just as it uses up a lease. Use them to
+//     reach a known point of a lease.
+//   - In await, a stall does not count. Use it to give a client the whole time in which to act.
 
 import (
 	"slices"
@@ -41,9 +42,9 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 	if p.halted() {
 		return
 	}
-	// In the stage arming, a fault that fires does not halt the player, so that the step with the
-	// fault can still begin its call. A step waits only after it has begun that call. So the first
-	// wait returns to the normal stage, inScript, in which the fault does halt the player.
+	// While p.stage is "arming", a fault that fires does not halt the player, so that the current
+	// step can still begin its call. A step waits only after it has begun that call. So from the
+	// first wait on, the fault may halt the player.
 	if p.stage == arming {
 		p.stage = inScript
 	}
@@ -73,11 +74,8 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 // queryLeases asks holders whether their leases are still valid, and so puts the answers into the
 // history. It acts at regular intervals, and after each new grant.
 //
-// A query may send requests, which could be mistaken for renewals, so a holder is asked only if its
-// answer matters. That is the case once another grant has followed the holder's own. The regular
-// queries cover two more cases. After the fault has fired, they go to every holder. Before, they go
-// to the holders whose deadline may be moved by renewals, because the history would otherwise not
-// show the new deadline.
+// A query may send requests, which could be mistaken for renewals. So a holder is asked only if its
+// answer matters.
 func (p *player) queryLeases() {
 	// Count the grants, and find the time of the last.
 	grants := 0
@@ -103,13 +101,16 @@ func (p *player) queryLeases() {
 		// The script Hold is the one that measures whether leases are fixed, so in that script the
 		// deadline is assumed to move.
 		mayMove := !p.fixed() || p.probe.Script == script.Hold
+		// Once the fault has fired, ask every holder regularly. Before that, do so only if renewals
+		// may move the lease's deadline, because the history would otherwise not show the new one.
 		regularly := p.first.fired() || s.Validity > 0 && mayMove
 		// A fault may delay the reply that grants the victim the lock. Another client's grant may
-		// then be recorded first, although the store made it later. So every grant to another client
-		// since the victim's acquire began counts as following the victim's grant.
+		// then be recorded first, although the store made it later. So any grant to another client
+		// since the victim's acquire began may be later than the victim's grant.
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked
 		})
+		// Always ask a holder if another grant has followed its own.
 		overtaken := s.Granted < last || late
 		if overtaken || due && regularly {
 			a.Call(history.OpAsk)

@@ -36,10 +36,8 @@ const maxFixedLease = 70 * time.Second
 // The argument properties has the verdict for each property. The verdicts are those of r or, if r
 // is one run of a campaign, those of the whole campaign.
 //
-// If a safety property is violated, CheckSetup returns nil, so that a set-up error never hides two
-// concurrent holders. There is one exception: the lock promises a longer lease than the ttl, and
-// lock-linearizability is the only violated safety property. The wrong promise explains that
-// violation, so it is a set-up error.
+// A violated safety property is normally not blamed on the set-up, so that a set-up error does not
+// hide two concurrent holders.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
@@ -64,6 +62,8 @@ func CheckSetup(
 	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
 	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{verdict.LockLinearizability}):
+		// The one safety violation that is blamed on the set-up: the lock promises a longer lease
+		// than the ttl, so even a correct takeover seems to come too early.
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; "+
 			"derive the promise from the settings, or raise the ttl",
 			executor.ErrSetup, lease, s.TTL)
@@ -73,9 +73,8 @@ func CheckSetup(
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that Lockproof gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
-		// The lock was never granted, or never released successfully. The warm-up of a control run
-		// fails with a set-up error if the lock cannot be acquired and released even without
-		// faults.
+		// The lock was never granted, or never released successfully. A control run begins with an
+		// acquire and a release without faults, and returns a set-up error if even those fail.
 		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
 			return err
 		}
@@ -147,8 +146,8 @@ func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) erro
 		return err
 	}
 	// If the lease ignores the ttl, the second takeover needs as long as the first. Otherwise it
-	// needs twice as long. So wait for one and a half times the first takeover, which is long
-	// enough only if the lease ignores the ttl. Without a takeover, second.takeover is 0.
+	// needs twice as long. Waiting one and a half times as long tells the two cases apart: in the
+	// latter, the wait ends without a takeover, and second.takeover is 0.
 	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
 	if err != nil || second.takeover <= bound {
 		return err
@@ -184,9 +183,8 @@ type control struct {
 	takeover time.Duration
 }
 
-// run makes a control run with the given ttl. c0 holds a lock while c1 waits for it. Then c0
-// crashes, and c1 goes on waiting. The argument hold is the time until the crash, and the argument
-// wait limits how long c1 waits after the crash.
+// run makes a control run with the given ttl. c0 holds a lock for the duration "hold", while c1
+// waits for the lock. Then c0 crashes, and c1 goes on waiting for at most the duration "wait".
 //
 // The only errors that are returned wrap executor.ErrSetup. If the control run fails in another
 // way, the results are the zero control and a nil error, so that the verdict of the original run

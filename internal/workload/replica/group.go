@@ -50,7 +50,7 @@ type Group struct {
 	// scanned is the ID of the last request that the method scan has read from the proxies' log.
 	scanned wire.ID
 	// awaited has the requests that have been read but not yet recorded. Either their outcome is
-	// still unknown, or Hooks.Request has returned false for them.
+	// still unknown, or the workload has asked to see them again later (see Hooks.Request).
 	awaited []wire.ID
 	// fired reports whether the probe's fault has begun. A fault at a request begins only when the
 	// replica sends that request, which may be never.
@@ -185,8 +185,8 @@ func (g *Group) Progressed(replicas ...*Replica) func() bool {
 	}
 }
 
-// WorkLimit returns the checker's time limit for some replica to work. The time counts from when no
-// fault prevents the work any more.
+// WorkLimit returns how soon the checker expects some replica to work, once no fault prevents that
+// any more.
 func (g *Group) WorkLimit() time.Duration { return limits.WorkLimit(g.probe.Profile, g.lease) }
 
 const (
@@ -218,10 +218,9 @@ const (
 		"give each its own with {free-port} and {dir}, and if the lock is a file, use --backend none"
 )
 
-// AwaitAsking waits until each of the replicas has asked for the lock, worked or exited. It stops the
-// script if a replica does none of these within the time limit, which applies to each replica
-// separately. The costly part of the probe's start is then over, so AwaitAsking lets the Limiter
-// admit another probe.
+// AwaitAsking waits until each of the replicas has asked for the lock, worked or exited. It stops
+// the script if a replica does none of these within the time limit, which applies to each replica
+// separately.
 func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	for _, r := range replicas {
 		asked := g.Until(limit, func() bool {
@@ -234,11 +233,12 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 			g.Stop(ErrSlowStart)
 		}
 	}
+	// The costly part of the probe's start is over, so the Limiter may admit another probe.
 	g.started()
 }
 
-// StartHeld starts the given replicas, and holds back their requests until all replicas have
-// connected and the function ready returns true. The requests then reach the server at the same
+// StartHeld starts the given replicas, and holds back their requests until all of them have
+// connected and the function "ready" returns true. The requests then reach the server at the same
 // moment, however long each process took to start.
 //
 // The requests are held back by a fault that bypasses the driver, and so does not appear in the
@@ -256,10 +256,10 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 		}
 		r.Start()
 	}
-	// A replica is missing until it has exited or has connected to its proxy. If the lock is in
-	// files, a first system call on a shared file takes the place of the connection. The wait for
-	// that call has a shorter limit, because an application need not make any.
+	// If the lock is in files, a replica's first system call on a shared file counts as connecting.
+	// An application need not make such a call, so stop expecting one when this timer runs out.
 	firstCall := g.d.Timer(timing.Start(g.probe.Profile.Work.Startup.D(), g.lease))
+	// A replica is missing until it has connected or has exited.
 	missing := func(r *Replica) bool {
 		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
 		return (noCall || r.Unconnected()) && r.Status().Exits == 0

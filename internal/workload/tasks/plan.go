@@ -33,9 +33,9 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
 }
 
-// MeasureCrash is the replica.CrashFunc of this workload. It returns a run in which a replica crashes
-// during a task, and adds to m how long that task waited until it began again. If the task never
-// began again, m.Permanent is set.
+// MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a
+// replica crashes during a task. It stores in m.Takeover and m.Lease how long that task waited
+// until it began again. If the task never began again, both are the ttl, and m.Permanent is set.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
 ) (*executor.Result, error) {
@@ -57,8 +57,8 @@ func MeasureCrash(
 	return crash, nil
 }
 
-// planFaults plans the probes that have a fault, and lists the operations of the claim and of the
-// acknowledgment for the summary that the user sees.
+// planFaults plans the probes that have a fault. For the summary that the user sees, it also lists
+// the store operations with which a replica claims a task and acknowledges it.
 func (e *planner) planFaults() {
 	m := e.Profile.Work.Tasks
 	e.AddSupported(Probes(Params(e.Calm.Scenario)))

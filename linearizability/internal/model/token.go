@@ -24,10 +24,9 @@ func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 		// for later holds.
 		token = floor + 1
 	}
-	// A client that acquires its own lease again may keep its token, which then equals the floor.
-	// But if the floor is the token of another client's exclusive hold, an equal token is not the
-	// client's own, and is not allowed.
+	// If the floor is the token of another client's exclusive hold, it cannot be this client's own.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
+	// A client that acquires its own lease again may keep its token, which then equals the floor.
 	kept := h.Reacquired && token == floor && !ofOtherWriter
 	t.greatest = max(t.greatest, token)
 	if !h.Shared {

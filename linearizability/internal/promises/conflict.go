@@ -14,22 +14,22 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// describeConflict returns the violation for a conflict among the holds that LeaseHolds returned
-// for l. conflict[0] is the hold that completed the conflict: a grant, or a response that named a
-// holder.
+// describeConflict returns the violation for a conflict on the lock l. The holds of the conflict
+// come from LeaseHolds. conflict[0] is the latest of them, and stands either for a grant or for a
+// response that named a holder.
 func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *history.Params) verdict.Property {
 	if conflict[0].Kind == model.Reported {
-		// LeaseHolds numbers the attempts of a lock after its grants.
+		// The hold of l.Attempts[i] has the ID len(l.Grants)+i.
 		return x.wrongHolder(l, l.Attempts[conflict[0].ID-len(l.Grants)])
 	}
-	// Cite the acquire of every grant in the conflict. Also cite the last successful renewal, the
-	// failed renewal and the release, which show how long a grant lasted. They are left out for
-	// conflict[0], whose start is what matters, unless it is the only grant in the conflict.
+	// Cite the acquire of every grant in the conflict.
 	var events []int
 	for _, h := range conflict {
 		g := l.Grants[h.ID]
 		events = append(events, g.Acquire.Began, g.Acquire.Ended)
 		if h != conflict[0] || len(conflict) == 1 {
+			// Also cite the renewals and the release that show how long the grant lasted. For the
+			// latest of several grants, only the start matters.
 			events = append(events, g.Renewal.Ended, g.Refusal.Ended, g.Release.Began)
 		}
 	}
@@ -40,9 +40,8 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
-	// Check the conflict again, ignoring tokens. If no conflict remains, the tokens are to blame. If
-	// this second check ends with an error, it returns no conflict either, so the message blames the
-	// tokens then too.
+	// Check the conflict again, ignoring tokens. If that finds no conflict, the message blames the
+	// tokens. It also does so if this check gives up with an error.
 	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
@@ -52,7 +51,7 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 			g.Token, other.Client, other.Token, index.Text(other.Acquire.To), other.ID)
 	case len(conflict) == 2:
 		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
-		// The size is how much longer the other grant had to last after g was granted.
+		// Size is the overlap: for how long the other grant must have lasted after g was granted.
 		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
 	default:
 		property.Detail += fmt.Sprintf(", which contradicts the responses about %d other grants", len(conflict)-1)
@@ -67,7 +66,7 @@ func whyStillHeld(g *index.Grant, p *history.Params) string {
 	case g.Release.Succeeded() && g.Proof(&p.Promises) != history.ReleaseProvesNothing:
 		return "it was not released until " + index.Text(g.Release.From)
 	case g.Release.Phase() != history.PhaseInvalid && g.Release.Phase() != history.Fail && !g.Release.Result.NotApplied:
-		// A release was made and may have ended the grant, but not before its invoke.
+		// The release may have ended the grant, but not before the release was called.
 		return "it was released at " + index.Text(g.Release.From) + " at the earliest"
 	}
 	if g.Expiry >= index.Never {

@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A moment is a time together with an event, which the report of a violation shows for that time.
+// A moment is a time, together with the event that a violation cites for that time.
 type moment struct {
 	at time.Duration
 	// event is an index into the history, or -1 for the start or the end of the history.
@@ -30,8 +30,8 @@ func (x *checker) momentOf(event int) moment { return moment{x.TimeOrEnd(event),
 func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
 
 // An idleTime is an interval in which a lock was idle: a client was asking for the lock, and the
-// lock or one of its permits was free. idleLock also uses the type for intervals in which only one
-// of the two conditions holds.
+// lock or one of its permits was free. The method idleLock also uses the type for intervals in
+// which a lock was merely free, or merely asked for.
 type idleTime struct{ from, to moment }
 
 // progress checks that, after HealAt, no lock stays both requested and free for longer than
@@ -59,7 +59,7 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 			x.stuck(l, idle[i], p)
 		}
 		// Each grant after HealAt is a case. Earlier grants are exempt, and so are acquires that
-		// were still open at the end of the history.
+		// were still in progress at the end of the history.
 		early := l.GrantsBefore(heal)
 		x.tally[index.ExemptDisturbed] += early
 		x.tally[index.NotExempt] += len(l.Grants) - early
@@ -87,8 +87,8 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 }
 
 // progressBound returns how long a lock may be idle, or 0 if p sets no bound. The bound is
-// LivenessTTLs times the ttl. Without LivenessTTLs, it is the time that a waiter needs to take over
-// from a crashed holder, if the round trip to the store is known.
+// LivenessTTLs times the ttl. If LivenessTTLs is 0 and the round trip to the store is known, the
+// bound is the time that a waiter needs to take over from a crashed holder.
 func progressBound(p *history.Params) time.Duration {
 	ttl := p.TTL
 	switch {
@@ -127,13 +127,9 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 // free periods that are no longer than bound, because they cannot be violations.
 //
 // Each client's wait counts separately, because a client may have to watch a lock for a whole ttl
-// before it can tell that the holder has died. Several acquires of one client count as one demand
-// for the lock, unless the client crashed or was closed in between, or the gap between them is too
-// long.
+// before it can tell that the holder has died.
 //
-// The argument deaths has the crashes of waiters, in order. A crashed waiter leaves its entry in
-// the queue, and a client that acquires again must queue behind that entry. So the client's wait
-// counts only from the last crash before its acquire.
+// The last argument is the result of deathsInQueue for l.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
 	// Find the periods in which nobody held the lock. The variable since is when all holds so far had
 	// ended.
@@ -145,10 +141,12 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 	}
 	free = append(free, idleTime{since, x.momentOf(-1)})
 	free = slices.DeleteFunc(free, func(f idleTime) bool { return f.to.at-f.from.at <= bound })
-	// demands has, for each client, the interval of its latest demand for the lock.
+	// A demand is a series of acquires by one client that count as one wait. The map has the
+	// interval of each client's latest demand.
 	demands := map[int]idleTime{}
 	for _, k := range l.Acquires {
-		// Extend the client's demand by this acquire, or begin a new demand.
+		// Extend the client's demand by this acquire. Begin a new demand instead if the gap since
+		// its last acquire is too long, or if the client crashed or was closed in between.
 		client := k.Client
 		began, ended := x.momentOf(k.Began), x.momentOf(k.Ended)
 		d, known := demands[client]
@@ -157,6 +155,9 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
+		// A crashed waiter leaves its entry in the queue, and a client that acquires again must
+		// queue behind that entry. So the wait counts only from the last such crash before this
+		// acquire.
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
@@ -203,9 +204,10 @@ const (
 // idlePermit returns the intervals in which the semaphore l had both a free permit and a waiter. It
 // returns nil if l is not a semaphore.
 //
-// The waits of all clients count together, and a grant does not end an interval. The reason is that
-// one permit can be stuck while every waiter soon gets another permit. In a correct semaphore, a
-// free permit and a waiter never coexist for long. In this faulty semaphore they always do:
+// The waits of all clients count together, and a grant does not end an interval. Otherwise a permit
+// that is stuck would go unnoticed as long as every waiter soon gets another permit. In a correct
+// semaphore, a free permit and a waiter never coexist for long. In this faulty semaphore they
+// always do:
 //
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
 //	permit 2  . . . . . . . . . . . . . . . . . . .   leaked: no client knows that it has it
@@ -238,9 +240,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		}
 		now := moment{e.Time(), i}
 		if idle {
-			// Record the interval so far. Then move its start forward, because e may show that a permit
-			// only seemed to be free for a while (see withoutHolder). That time must not count against
-			// the lock.
+			// Record the interval so far. The event e may show that a permit was in use for a while
+			// without a holder (see withoutHolder). That time must not count against the lock, so
+			// move the start of the interval forward by as much.
 			all = append(all, idleTime{since, now})
 			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {

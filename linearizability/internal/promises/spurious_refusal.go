@@ -65,28 +65,27 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 	return index.NotExempt
 }
 
-// mayBeReserved reports whether l may have been reserved for a waiter during an acquire. The
-// argument call is the event that invoked the acquire, and ret is when the acquire returned. A
-// reservation is possible if the lock declares Reserves, and another acquire may have been in the
-// queue of waiters then. Such a lock may refuse an acquire, without naming a holder, although
-// nobody holds the lock.
+// mayBeReserved reports whether l may have been kept free for a waiter during an acquire. A lock
+// that declares Reserves may then refuse the acquire, without naming a holder. The acquire is given
+// by the event of its invoke, and by the time at which it returned.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
 	}
 	from := x.Events[call].Time()
+	// Look for another acquire that may have been in the queue of waiters during this one.
 	return slices.ContainsFunc(x.places(l, p), func(other place) bool {
 		return other.call.Began != call && other.From <= ret && from <= other.To
 	})
 }
 
-// busyTimes returns the intervals in which l was requested or may have been held. There is one
-// interval for each grant and for each acquire among the lock's attempts, and it begins with the
-// invoke of the acquire.
+// busyTimes returns the intervals in which l was requested or may have been held. Each grant has
+// one interval, and so has each acquire that failed or is in doubt. An interval begins when the
+// acquire was called.
 func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet {
 	w := new(index.IntervalSet)
-	// gone(t) is the time by which whoever had the lock at the time t has certainly lost it, because
-	// a writer that sent its acquire after t has been granted the lock.
+	// gone(t) is the time of the first grant to a writer that began its acquire after t. Whoever
+	// had the lock at the time t has certainly lost it by then.
 	gone := x.WritersAfter(l, false)
 	for _, g := range l.Grants {
 		// A grant may last until a later writer is granted the lock, unless its release proves that the
