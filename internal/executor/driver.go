@@ -41,7 +41,7 @@ type Driver struct {
 	// counter.
 	names *atomic.Int64
 
-	// faults guards the fields below.
+	// This mutex guards the fields below.
 	faults sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
@@ -86,9 +86,9 @@ func (d *Driver) Go(f func()) (join func()) { return d.rt.Go(f) }
 // Sleep waits for the duration t. It returns false if the run ends first.
 func (d *Driver) Sleep(t time.Duration) bool { return d.rt.Sleep(d.ctx, t) == nil }
 
-// Until waits until the function done returns true, and reports whether that happened within the
-// given limit. Until does not poll. It calls done again whenever an Acquisition changes or Notify
-// is called. In a probe, it also calls done whenever a request is sent, delivered or answered.
+// Until waits until done() is true, and reports whether that happened within the given limit. Until
+// does not poll. It tests the condition again whenever an Acquisition changes or Notify is called.
+// In a probe, it also does so whenever a request is sent, delivered or answered.
 func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	for deadline := d.Now() + limit; ; {
 		// Get the signal before testing the condition. A change just after the test then still ends
@@ -114,9 +114,9 @@ func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
 			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
-			// If stalls have extended the countdown, leave at least timing.MinStretch. Measuring
-			// stalls is too slow to do often, and a stall that is still going on has not been
-			// counted yet.
+			// If stalls have extended the countdown, leave at least timing.MinStretch. With less,
+			// the countdown would soon run out again, and each time it does, the slow method
+			// Stalled is called.
 			if deadline > now {
 				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
@@ -195,13 +195,12 @@ func (d *Driver) Abandon() { d.abandoned.Store(true) }
 
 func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend) }
 
-// Baseline gives benchmarks a bare write with which to compare a lock. No lock on this store can be
-// faster than that write. Baseline opens a connection through the proxy of client 0, and creates a
-// new record. Each call of the returned function write then makes one conditional write to that
-// record, without any lock library.
+// Baseline lets a benchmark compare a lock with a bare write to the store, which no lock can beat.
+// It opens a connection through the proxy of client 0, and creates a new record.
 //
-// The caller must call hangUp to close the connection. If the backend offers no such write, the
-// error wraps errors.ErrUnsupported.
+// The first result makes one conditional write to that record each time it is called, without any
+// lock library. The second result closes the connection, and the caller must call it. If the
+// backend offers no such write, the error wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {

@@ -17,14 +17,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Record returns what has happened to the given locks. The result begins at the true time given by
-// the argument since, and all times in the result count from there. The history has not been
-// checked, so the result has no verdict, and the Outcome of a probe has only the fields Stray and
-// Earlier. Record empties the Driver's history, so a second call does not return the same events.
+// Record returns what has happened to the given locks since the given true time. All times in the
+// result count from that time. The result has no verdict yet, and the Outcome of a probe is
+// incomplete. Record empties the Driver's history, so a second call does not return the same
+// events.
 //
-// A generator normally calls Record as its last action, and passes false for the argument stuck. If
-// Lab.Run fails with sim.ErrStuck, the subject hangs and the generator never gets that far. The
-// caller of Lab.Run then calls Record and passes true, which keeps Record from calling the subject.
+// A generator normally calls Record as its last action, with stuck == false. If the subject hangs,
+// the generator never gets that far, and Lab.Run fails with sim.ErrStuck. The caller of Lab.Run
+// then calls Record with stuck == true, which keeps Record from calling the subject.
 func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
 	end := d.Now()
 	if !stuck {
@@ -63,12 +63,12 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	}
-	// For an external or simulated subject, list the intervals in which a client may have been cut
-	// off from the store, so that the checker excuses slow calls in them.
+	// List the intervals in which a client may have been cut off from the store, so that the
+	// checker excuses slow calls in those intervals.
 	//
-	// The remaining case, a lock.Store on a real server, needs no list. There each call is recorded
-	// with the number of requests that it sent, and that number is left out if the server failed to
-	// answer a request recently. The checker excuses a call that lacks the number.
+	// A subject that uses a lock.Store on a real server needs no list. Its calls are recorded with
+	// a count of their requests. If the server has recently failed to answer, the count is left
+	// out, and the checker excuses a call without a count.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
@@ -86,10 +86,10 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 
 // noteFacts adds events for what the simulator did without the Driver. The simulator injects the
 // faults of the plan by itself, and some of those faults change the records of the given locks.
-// Each event gets a time of at least 1ns, because Note replaces a time of 0 with the current time.
 func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	for _, x := range facts.Planned {
 		begin, end := faultEvent(&x.Fault, history.Invoke), faultEvent(&x.Fault, history.OK)
+		// Use at least 1ns, because Note replaces a time of 0 with the current time.
 		begin.At, end.At = int64(max(1, x.At)), int64(max(1, x.Until))
 		d.Note(begin)
 		d.Note(end)
@@ -108,8 +108,9 @@ func isKeyOf(key, name string) bool {
 	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
-// countFrom shifts the times of r's requests and faults so that the argument since becomes time 0.
-// A fault that is still active is recorded as ending at the true time given by the argument end.
+// countFrom makes the times of r's requests and faults count from the start of the result. The two
+// arguments are the true times at which the result starts and ends. A fault that is still active is
+// recorded as ending with the result.
 func (r *Result) countFrom(since, end time.Duration) {
 	// A time of 0 means that something has not happened, such as the reply to a request. So 0 must
 	// stay 0, and no other time may become 0.
@@ -193,15 +194,14 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 	return h
 }
 
-// serverStalls finds the server stalls: the intervals in which a real server did not respond,
-// although no fault was active. They are unrelated to the stalls of the host. serverStalls returns
-// a pair of OpStall events for each interval, so that the checker does not blame the lock for the
-// delay. In such an interval, a request waited at the server for longer than the clients' timeout,
-// and no later request was answered.
+// serverStalls returns a pair of OpStall events for each interval in which a real server did not
+// respond, although no fault was active. The checker then does not blame the lock for the delay.
+// These server stalls are unrelated to the stalls of the host.
 //
-// The argument library is true for every external subject, including a program. An external subject
-// may send requests that need no reply, so an unanswered request does not show a server stall.
-// Every call of a lock.Store needs a reply.
+// The sign of a server stall is that a request waited at the server for longer than the clients'
+// timeout, and that no later request was answered meanwhile.
+//
+// Despite its name, the last argument is true for every external subject, including a program.
 func serverStalls(r *Result, library bool) (h history.Events) {
 	timeout := r.Params.RequestTimeout
 	last := time.Duration(0) // the end of the previous server stall; the next begins no earlier
@@ -209,8 +209,9 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 		// The interval [from, to] is the time in which the request waited at the server.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !library {
-			// This call of a lock.Store was never answered. Count it as having waited for just over
-			// the timeout.
+			// The request was never answered. Every request of a lock.Store needs a reply, so count
+			// this one as having just timed out. An external subject is different: it may send
+			// requests that need no reply.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
 		// If the server answered a later request in that time, a server stall can have begun only
@@ -257,7 +258,7 @@ func waitsAt(h history.Events, q wire.Request) bool {
 // CheckExclusion checks the events of the given locks for mutual exclusion. It then removes those
 // events from the history, so that a long benchmark does not accumulate events.
 //
-// Unless the run has ended, the generator must first end all its acquisitions of these locks.
+// Unless the run has ended, the generator must first end every Acquisition of these locks.
 // Otherwise later events would refer to grants that the history no longer has.
 func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	d.flush(locks)

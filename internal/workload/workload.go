@@ -10,8 +10,8 @@
 // such as the length of its lease. A symptom (verdict.Symptom) is something wrong that the checker
 // has found in the history of a run.
 //
-// Begin reading at [Workload], and go on with [Exploration], through which a workload has its
-// probes run.
+// Begin reading at [Workload]. Go on with [Exploration], which runs the probes that a workload has
+// planned.
 //
 // # Adding a workload
 //
@@ -19,14 +19,14 @@
 // workload/registry. A type that embeds [Defaults] needs only four methods, and a function that plays
 // a probe. The file internal/explore/example_test.go has a complete workload to copy.
 //
-// A subject has only one workload, so a new workload takes its subjects away from the workload that
-// had them, whose probes then no longer run for those subjects.
+// A subject has only one workload. If a new workload accepts a subject that an old one used to
+// test, the old workload's probes no longer run for that subject.
 //
 // A workload only names what the checker finds. To test a new property, also add a rule to package
 // linearizability, and perhaps an op to package history; see CONTRIBUTING.md.
 //
-// A workload that measures nothing leaves the profile zero. The checker then takes the lock for one
-// whose lease lasts for the ttl, is not renewed, and has no loss signal.
+// A workload that measures nothing leaves the profile zero. The checker then assumes that a lease
+// lasts for the ttl, is not renewed, and has no loss signal.
 //
 // Code that plays a probe only acts and records, and never decides a verdict. Therefore only the
 // files workload.go, plan*.go and name*.go of a workload may import this package or read verdicts.
@@ -59,8 +59,8 @@ type Workload interface {
 
 	// NewPlayer returns a player for the probes of a subject. The caller must close it.
 	NewPlayer(Setting) Player
-	// Explore measures the subject of e, plans its probes, and has e run them. If a method of e
-	// fails, Explore returns that error unchanged.
+	// Explore measures the subject of e, plans its probes, and passes them to e to be run. If a
+	// method of e fails, Explore returns that error unchanged.
 	Explore(ctx context.Context, e *Exploration) error
 
 	Namer
@@ -101,17 +101,18 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 	return words.Title, words.Advice
 }
 
-// Grouping treats two bugs as the same if they are blamed on the same call.
+// Grouping treats two violations with the same symptom as one problem if they are blamed on the
+// same call.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
-// A PlayFunc plays the probe s.Probe of a subject, and returns the record, as Player.Play does.
-// backends contains the backend of s, unless that is simulated.
+// A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The
+// list of backends includes the one that s names, unless s runs in the simulator.
 type PlayFunc func(
 	ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind,
 ) (*executor.Result, error)
 
-// NewPlayer returns the simplest Player, which calls play for each probe. Its probes all run in
-// MainLane, and it keeps nothing between them.
+// NewPlayer returns the simplest Player, which calls the given function for each probe. That player
+// keeps no state between probes, and puts them all in MainLane.
 func NewPlayer(s Setting, play PlayFunc) Player { return funcPlayer{s, play} }
 
 type funcPlayer struct {
@@ -125,7 +126,8 @@ func (p funcPlayer) Play(ctx context.Context, s scenario.Scenario, _ Assignment)
 
 func (funcPlayer) Lane(script.Probe) Lane { return MainLane }
 
-// Workers returns MaxWorkers, which leaves it to the host's load to limit the probes.
+// Workers returns MaxWorkers. In practice, how busy the host is then limits how many probes run at
+// once.
 func (funcPlayer) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
 
 func (funcPlayer) Isolated() bool { return false }

@@ -109,9 +109,9 @@ const (
 	LeaseRenewed            = "lease-renewed"
 )
 
-// RunsOnce is the name of the property that no task runs twice. It applies to replicas of a
-// scheduler or a queue that take turns at tasks. The verdict of such a history has only the
-// properties RunsOnce and Progress.
+// RunsOnce is the name of the property that no task runs twice. It applies to an application with
+// tasks, such as a scheduler or the workers of a queue. The verdict on such an application has only
+// the properties RunsOnce and Progress.
 const RunsOnce = "runs-once"
 
 // A Property is the result of checking one guarantee, such as mutual exclusion.
@@ -145,13 +145,13 @@ type Property struct {
 type Verdict struct {
 	// Verdict is the overall result: the worst status among the properties that are not
 	// informational. From worst to best, the statuses are Violation, Unknown, OK and NotApplicable.
-	// The result is never OK unless some safety property is OK; see Vacuous.
+	// Except for a probe, the result is OK only if some safety property is OK; see Vacuous.
 	Verdict Status `json:"verdict"`
 	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
 	// Vacuous, if not empty, is the reason why the run shows too little to pass, although nothing
-	// failed. For example, no safety property had the chance to fail, or a probe skipped a step.
-	// The verdict is then Unknown.
+	// failed. For example, a probe skipped a step, or no safety property had the chance to fail in
+	// a random run. The verdict is then Unknown.
 	Vacuous string `json:"vacuous,omitempty"`
 	// StoreContractBroken means that faults made the store violate its own guarantees, so a
 	// violation need not be a bug in the lock. A violation of Recovery is still a bug, because that
@@ -176,9 +176,9 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Promised reports whether the lock promises the property. It tells the two meanings of
-// NotApplicable apart. If a property is NotApplicable although it is promised, the history gave no
-// chance to check it.
+// Promised reports whether the lock promises the property. The status NotApplicable alone does not
+// show that, because a promised property also gets that status if the history gave no chance to
+// check it.
 func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
@@ -186,9 +186,10 @@ func (p Property) Promised() bool {
 // Decisive returns the property that best explains the overall verdict: the first property that has
 // that status and is not informational. It returns false if there is no such property.
 //
-// A violation of Recovery is preferred to all other violations. Recovery is checked only after the
-// store has lost a write, or after the lock's record was changed from outside. Such a fault may
-// cause the other violations even in a correct lock, whereas a failure to recover is a bug.
+// The exception is a violation of Recovery, which is preferred to all other violations. Recovery is
+// checked only after the store has lost a write, or after the lock's record was changed from
+// outside. Such a fault may cause the other violations even in a correct lock, whereas a failure to
+// recover is a bug.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {

@@ -22,7 +22,7 @@ type Client struct {
 	m world.Machine
 	// index is the client's number in the history, from 0.
 	index int
-	// rt has the client's own clock, and starts its goroutines.
+	// rt is the client's runtime. It provides the client's own clock, and starts its goroutines.
 	rt lock.Runtime
 	// env is the environment with which the client opens its locker.
 	env subject.Env
@@ -90,11 +90,12 @@ type hold struct {
 	// bounded reports that the lease has a deadline. Without a deadline, the field until has no
 	// meaning.
 	bounded bool
-	// lastPoll is the true time that the latest poll describes; see leaseSnapshot.at.
+	// lastPoll is the true time at which the lease's state was last read. For a program's lease, it
+	// is the time of the program's report; see leaseSnapshot.at.
 	lastPoll time.Duration
-	// confirmed identifies the last query for which Refresh has recorded that a program's lease is
-	// valid. It is the time at which that query began (subjects.Report.Confirmed), and keeps
-	// Refresh from recording one answer twice.
+	// confirmed keeps Refresh from recording the same answer twice. Refresh asks a program whether
+	// its lease is valid. This field is the time at which the last question began whose answer
+	// "valid" was recorded (subjects.Report.Confirmed).
 	confirmed time.Duration
 	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
 	// again.
@@ -109,18 +110,19 @@ type hold struct {
 // renewalState describes the renewals of a grant that are in progress. There can be several, for
 // example an explicit renewal and one that the lock makes in the background.
 type renewalState struct {
-	// running is the number of renewals that the lock has begun and not finished.
+	// running is the number of renewals that the lock has begun and not finished. It includes the
+	// explicit renewals.
 	running int
 	// manual is the number of explicit renewals (history.OpExtend) that are in progress.
 	manual int
 	// open reports that the history has the invoke of a renewal, but not yet its return.
 	open bool
-	// overlap reports that two renewals were in progress at once, at some time since the field
-	// running was last 0.
+	// overlap reports that two renewals have been in progress at once. It is cleared when a renewal
+	// begins while no other is in progress.
 	overlap bool
 	// start is the true time at which the first of the running renewals began.
 	start time.Duration
-	// requestsBefore is the value that Grant.requests had when the first of those renewals began.
+	// requestsBefore is the count in Grant.requests when the first of the running renewals began.
 	requestsBefore int32
 	// reportedAt is the true time of the latest renewal event of a remote lease.
 	reportedAt time.Duration
@@ -135,8 +137,9 @@ type releaseState struct {
 	returned bool
 	// process is the process number under which the release is recorded.
 	process int
-	// irregular reports that the release began during a renewal, or after the lease had ended. Such
-	// a release may need extra requests, so the number of its requests is not recorded.
+	// irregular reports that the release began during a renewal, or after the lease had expired or
+	// been lost. Such a release may need extra requests, so the number of its requests is not
+	// recorded.
 	irregular bool
 }
 
@@ -161,12 +164,11 @@ func (c *Client) NewThread() *Thread {
 	return t
 }
 
-// Env returns the client's index, runtime, clocks and settings. The caller must not modify it.
+// Env returns the client's index, runtime, clocks and settings. The caller must not modify them.
 func (c *Client) Env() *subject.Env { return &c.env }
 
-// Choose returns a random number in [0, n) that is derived from the run's seed. The argument stream
-// names a sequence of random numbers. Drawing from one sequence does not change the other
-// sequences.
+// Choose returns a random number in [0, n) that is derived from the run's seed. The number is drawn
+// from the named stream. Drawing from one stream does not change the numbers of another.
 func (c *Client) Choose(stream string, n uint64) uint64 { return c.m.Choose(stream, n) }
 
 // Crashed reports whether the client has crashed.
@@ -203,9 +205,9 @@ func (c *Client) record(e history.Event) {
 	}
 }
 
-// nextProcess gives the thread a new process number. The thread needs one after a call whose
-// outcome is unknown. Such a call may still take effect, so it counts as running during the
-// thread's later calls. But the calls of one process number must be sequential.
+// nextProcess gives the thread a new process number, which it needs after a call whose outcome is
+// unknown. Such a call may still take effect, so it overlaps the thread's later calls. Calls that
+// overlap must have different process numbers.
 func (t *Thread) nextProcess() {
 	p := t.c.run.newProcess()
 	t.c.mu.Lock()
@@ -221,11 +223,11 @@ func (c *Client) liveGrants() []*Grant {
 	})
 }
 
-// forgetIfDone removes g from Client.grants if no more events will be recorded about g. That
-// requires that no renewal is in progress. In addition, either the release has returned, or the
-// holder left the lease to expire and the lock has since reported it as lost. Client.mu must be
-// held.
+// forgetIfDone removes g from Client.grants if no more events will be recorded about g. Client.mu
+// must be held.
 func (g *Grant) forgetIfDone() {
+	// A grant is over when its release has returned. An abandoned grant is never released, so it is
+	// over when the lock has reported the lease as lost.
 	over := g.release.returned || g.abandoned && g.ended
 	if over && g.renewal.running == 0 {
 		delete(g.c.grants, g.lease)

@@ -26,7 +26,7 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 		if !slices.Contains(s.Kinds, e) && !slices.ContainsFunc(s.Plan, func(f fault.Fault) bool { return f.Effect == e }) {
 			continue
 		}
-		// Check needs a whole fault, and faultinfo.Forms gives an example of each kind.
+		// sim.Check takes a fault and not a kind of fault, so pass it an example of the kind.
 		err := sim.Check(faultinfo.Forms(e)[0])
 		if !Simulated(s.Backend) {
 			err = LiveFaultError(e, subject)
@@ -45,13 +45,15 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
-	// Each key is something that some kinds of faults need. Its value is true if the subject lacks
-	// that thing.
+	// Each key of this map is something that certain faults need. Its value is true if the run
+	// lacks that thing. The method Check returns an error if the fault needs something that is
+	// lacking.
 	err := live.Lacks{
 		// A subject that runs in this process and makes its own connections reads the real clock,
 		// which no fault can change.
 		live.OwnClock: inProcess && subject.RealServer,
-		// A lock that uses a Store does not speak the server's protocol itself.
+		// A lock that uses a lock.Store does not speak the server's protocol itself, so faults in
+		// that protocol would not test the lock.
 		live.WireProtocol: inProcess && !subject.RealServer,
 		// Only a child process can be paused, and not on every operating system.
 		live.OwnProcess: inProcess || !live.CanStop,
@@ -66,16 +68,17 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 }
 
 // ProgramFaultError returns nil if faults of kind k can affect the program p, and otherwise an
-// error that gives the reason. Only clock faults are restricted. The wall clock of most programs
-// can be offset, either through libfaketime or by the program itself. All other clock faults need
-// the capability protocol.CanSetClock.
+// error that gives the reason. Only clock faults are restricted: in general, they need a program
+// that declares protocol.CanSetClock.
 func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
 	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
 	case wall && p.SetsWallClock():
+		// To offset the wall clock, it is enough that the program can set that one clock.
 		return nil
 	case wall && p.WallClockErr != nil:
+		// Otherwise libfaketime may be able to offset the wall clock from outside.
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

@@ -18,9 +18,9 @@ type Probe struct {
 	Script string `json:"script"`
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed, that
-	// is, made ready to fire, at the start of the step that Point names. Its trigger counts the
-	// victim's requests from that moment.
+	// Fault is the first fault, or the zero Fault in a run without one. The fault is made ready to
+	// fire at the start of the step that Point names. Its fault.Trigger selects the request at
+	// which it fires, by counting the victim's requests from the start of that step.
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -41,12 +41,12 @@ type Probe struct {
 // Second describes the second fault of a probe. The second fault becomes ready to fire together
 // with the first fault, but fires at a later request.
 type Second struct {
-	// Index is the position, from 1, of the request that the second fault hits, among the requests
-	// that the first fault has caused. Index only serves to name the probe. The trigger of Fault
-	// selects the request.
+	// Index is used in the name of the probe. It is the position, from 1, of the request that the
+	// second fault hits, among the requests that the first fault has caused.
 	Index int `json:"index"`
-	// Fault is the second fault itself. Its trigger counts requests from the start of the step, as
-	// the first fault's trigger does.
+	// Fault is the second fault itself. Its fault.Trigger, and not Index, selects the request at
+	// which it fires. The trigger counts requests from the start of the step, like that of the
+	// first fault.
 	Fault fault.Fault `json:"fault"`
 	// Reaction is what the clients do while the second fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -55,9 +55,9 @@ type Second struct {
 // Point is the place in a script at which a fault begins: a request of the victim, or the start of
 // a step.
 type Point struct {
-	// Step is the name of the step, such as "release". Several scripts may have a step of the same
-	// name. Step is then that name only for the first of those scripts. For each later script, Step
-	// is the name of the script, so that the names of probes stay unique.
+	// Step identifies the step in the probe's name. It is normally the step's own name, such as
+	// "release". If the probes of another script already use that name, Step is the name of this
+	// probe's script instead.
 	Step string `json:"step"`
 	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
 	// is 0 for a fault that begins with the step, and not at a request.
@@ -128,7 +128,7 @@ func (p Probe) Continuation() Sequence {
 }
 
 // FindStep returns the step of the probe's script in which faults begin. It returns the zero Step
-// if the script has no such step. No hand-written script has one.
+// if the script has no such step, as is the case for every hand-written script.
 func (p Probe) FindStep() Step {
 	if s, err := Parse(p.Script); err == nil {
 		return s.step()
@@ -156,9 +156,8 @@ func (p Probe) Validate() error {
 	)
 }
 
-// validateFault returns an error if the fault f or its reaction r is invalid, or if the index of
-// its request (see Point.Index) does not fit f. The index must be positive if f fires at a request,
-// and 0 otherwise. The zero Fault is valid.
+// validateFault returns an error if the fault f or its reaction r is invalid. The zero Fault is
+// valid. The index (see Point.Index) must be positive if f fires at a request, and 0 otherwise.
 func validateFault(f fault.Fault, index int, r Reaction) error {
 	switch {
 	case !r.Valid():

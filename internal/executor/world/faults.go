@@ -21,16 +21,16 @@ import (
 // returns the kinds of faults that the run is to inject.
 //
 // In the flag, the word "all" or the name of a group stands for several kinds. Of those, LiveKinds
-// selects only the kinds that can be injected in this run. It returns the rest as the result
-// omitted, so that a report can say what was not tested. A kind that the flag names explicitly is
-// always selected.
+// selects only the kinds that can be injected in this run. The others are its second result, so
+// that a report can say what was not tested. A kind that the flag names explicitly is always
+// selected.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	lacks, err := Lacks(k, subject)
 	if err != nil {
 		return nil, nil, err
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
-		// Check needs a whole fault, and faultinfo.Forms gives an example of each kind.
+		// lacks.Check takes a fault and not a kind of fault, so pass it an example of the kind.
 		return lacks.Check(faultinfo.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
 	kinds, err = faultplan.ParseEffects(faults, injectable)
@@ -41,15 +41,15 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
-// Lacks returns what a run of the subject on backend k is missing for some faults, such as a proxy
-// or a server that can be restarted. The result has only what is known before the backend is
-// opened. A fault that the result's method Check accepts may therefore still be refused later.
+// Lacks says which of the things that faults need are missing in a run of the subject on backend k.
+// Examples are a proxy, and a server that can be restarted. Lacks does not open the backend, so a
+// fault for which nothing seems to be missing may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
-	// A backend that does not support the fault Partition has no network, so its clients reach it
-	// directly, without a proxy.
+	// Every backend with a network supports the fault Partition. The clients reach any other
+	// backend directly, without a proxy.
 	direct := !slices.Contains(listed, fault.Partition)
-	// An external subject makes its own requests, instead of calling a Store of ours.
+	// An external subject makes its own requests, instead of calling a lock.Store of the world.
 	own := External(subject)
 	// Without a proxy, requests can be intercepted only by tracing the subject's system calls on
 	// files.
@@ -75,11 +75,11 @@ func traceable(s subjects.Subject) bool {
 }
 
 // tracesFiles reports whether this world traces the system calls that its clients make on their
-// shared directory, and treats them as requests. Tracing slows a program down. A probe is traced
-// whenever that is possible. A benchmark or a random run is traced only if a fault of its plan acts
-// on requests.
+// shared directory, and treats those calls as requests.
 func (l *Live) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
+	// Tracing slows a program down. So a run other than a probe is traced only if one of its faults
+	// acts on requests.
 	needed := l.Scenario.Kind.IsProbe() || slices.ContainsFunc(l.Scenario.Plan, atCalls)
 	return needed && l.directory != "" && traceable(l.Subject)
 }

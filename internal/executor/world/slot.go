@@ -25,12 +25,12 @@ type slot struct {
 	index int
 	// clock is the client's local clock.
 	clock *live.Clock
-	// faults injects faults into the calls that the client makes to its Store.
+	// faults is what makes the client's calls of its Store fail or wait during a fault.
 	faults *live.StoreFaults
 	// proxies has one proxy for each server. It is empty if the backend has no network.
 	proxies []*live.Proxy
-	// files traces the client's system calls on the shared directory. It is nil if they are not
-	// traced.
+	// files traces the client's system calls on the shared directory. It is nil if those calls are
+	// not traced.
 	files *live.Files
 	// parked is set while the client is down and waits for the next call of Live.Run to start it.
 	parked bool
@@ -74,8 +74,8 @@ type incarnation struct {
 	process *live.Process
 	// seat is the incarnation's place in a shared process, or nil if it has none.
 	seat *seat
-	// killed is set when the incarnation ends. If Open is starting a program at that moment, Open
-	// sees the flag afterwards and ends the new program.
+	// killed is set when the incarnation ends. The method Open may be starting a program at that
+	// moment. Open checks this flag afterwards, and ends the new program if the flag is set.
 	killed bool
 
 	// mu guards the following fields.
@@ -124,11 +124,12 @@ func (s *slot) proxyAddress() string {
 	return s.proxies[0].Addr()
 }
 
-// openEndpoints opens an endpoint, which is a listening address, on each of the client's proxies,
-// and stores the addresses and credentials in the incarnation's field server. Each incarnation has
-// its own endpoints so that a crash can disconnect it for good. The goroutines of a crashed
-// in-process library keep running in this process, and could otherwise reconnect and keep the lock
-// alive.
+// openEndpoints opens an endpoint, which is a listening address, on each of the client's proxies.
+// It stores the addresses and credentials in the incarnation's field server.
+//
+// Each incarnation has its own endpoints so that a crash can disconnect it for good. The goroutines
+// of a crashed in-process library keep running in this process. They could otherwise reconnect and
+// keep the lock alive.
 func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	l := in.slot.run
 	// If the server uses TLS, the endpoints decrypt the traffic so that the proxies can see the
@@ -138,8 +139,8 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 		return err
 	}
 	if termination != nil {
-		// If the fault is aimed at one request, allow only HTTP/1. With HTTP/2, requests share a
-		// connection, and the fault would delay the other requests too.
+		// If the probe of an application aims its fault at one request, allow only HTTP/1. With
+		// HTTP/2, requests share a connection, and the fault would delay the other requests too.
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
@@ -221,9 +222,9 @@ func (in *incarnation) boot() {
 // call of restart. After the crash, every call that the ended incarnation makes fails, and nothing
 // that it does is recorded.
 //
-// If the argument only is not nil, it is the incarnation that is meant to crash. If that
-// incarnation is no longer current, crash does nothing and returns false. In all other cases crash
-// returns true.
+// The caller may pass the incarnation that it means to crash, or nil for whichever is current. If
+// the given incarnation is no longer current, crash does nothing and returns false. In all other
+// cases crash returns true.
 func (s *slot) crash(only *incarnation) bool {
 	s.mu.Lock()
 	in := s.current
@@ -270,15 +271,16 @@ func (in *incarnation) end(crashed bool) {
 	in.store.AfterDelayed(in.disconnect)
 }
 
-// killProgram kills the incarnation's own child process, if there is one. If Open is just starting
-// a process, killProgram sets a flag that makes Open kill it. A shared process is not killed.
-// Instead killProgram returns the incarnation's seat in that process. The caller must close the
-// seat after it has cut the connections. The result is nil if there is no seat.
+// killProgram kills the incarnation's own child process, if there is one.
+//
+// A shared process is not killed. Instead killProgram returns the incarnation's seat in that
+// process, or nil if there is no seat. The caller must cut the connections and then close the seat.
 func (in *incarnation) killProgram() *seat {
 	p := &in.slot.program
 	p.mu.Lock()
 	process := in.process
 	s := in.seat
+	// If the method Open is just starting a process, this flag makes Open kill that process.
 	in.killed = true
 	p.mu.Unlock()
 	if process != nil {
@@ -310,9 +312,8 @@ func (s *slot) shutdown(ctx context.Context) (err error) {
 // by the end of the shutdown.
 var ErrNotStopped = errors.New("did not stop")
 
-// A taskGroup is like a sync.WaitGroup, except that its method Go may be called during or after its
-// method wait. Such a late call of Go does nothing. Late calls happen because a client may crash
-// just as the run ends.
+// A taskGroup is like a sync.WaitGroup, except that it ignores goroutines that are submitted after
+// the waiting has begun. That happens if a client crashes just as the run ends.
 type taskGroup struct {
 	mu     sync.Mutex
 	closed bool

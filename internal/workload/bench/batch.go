@@ -34,8 +34,8 @@ type batch struct {
 	// that lock.
 	awaited []*executor.Acquisition
 	// harmed says that a fault may have cost the holder its locks. The method batch.end then
-	// replaces the holder with a new client, because a library need not recover from losing its
-	// session with the server.
+	// replaces the holder with a new client, because a library need not recover after the server
+	// has dropped its client.
 	harmed bool
 	// restart starts the holder again after a crash. It is nil unless the holder has crashed.
 	restart func() error
@@ -62,8 +62,8 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 		b.held[i] = s.Acquire(holder, b.locks[i])
 		if b.held[i].Wait(limit) {
 			// The waiter asks after a random delay, so that its polls are not synchronized with the
-			// holder's renewals. The delay ends within the renewal interval, because newBatch waits
-			// for it, and the caller can inject its fault only after newBatch has returned.
+			// holder's renewals. The delay is limited so that newBatch, which waits for it, does
+			// not take longer than one renewal interval.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])
 		}
@@ -88,8 +88,8 @@ func (b *batch) keeps(i int) bool {
 }
 
 // keepsAll reports whether the holder still has all its locks. Unlike batch.keeps, it makes the
-// holder query even the leases that look valid. For a query, the holder may send requests, and so
-// discover a loss.
+// holder ask the library about every lease, even one that looks valid. The library may send
+// requests in order to answer, and so discover a loss.
 func (b *batch) keepsAll() bool {
 	var lost atomic.Bool
 	b.each(len(b.locks), func(i int) {
@@ -126,30 +126,28 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// onRequest lists the kinds of outage that cannot take a trigger, and so cannot begin at a chosen
-// request. It maps each kind to a substitute fault that can take a trigger. The substitute does to
+// onRequest lists the kinds of outage that cannot begin at a chosen request, because they take no
+// fault.Trigger. It maps each kind to a substitute fault that does take one. The substitute does to
 // a single request what the outage does to all requests.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
 // beginAtRequest starts an outage of the holder at the request that the trigger picks. A holder
 // that has all its locks sends only renewals, so the caller can time the outage relative to a
-// renewal. If the holder does not send the chosen request within a ttl, or the trigger is not
-// supported, the outage starts without waiting any longer.
+// renewal.
 //
 // beginAtRequest returns once the outage has begun. It returns a function that ends the outage, and
 // the time at which the outage began.
 func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
-	// The fault named plain is the outage without a trigger. The fault named targeted waits for the
-	// chosen request. Normally the targeted fault is the outage itself. For an outage in onRequest,
-	// it is the substitute, which hits only that request, and the plain fault then hits the later
-	// requests.
+	// The targeted fault waits for the chosen request. Normally it is the outage itself. For an
+	// outage that onRequest lists, it is the substitute, which hits only that request. The plain
+	// fault, an outage that begins at once, then hits the later requests.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
 	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
 	if targeted.Effect != outage {
-		// The substitute's effect already determines at which point of the request it fires, so the
-		// trigger must not say.
+		// A substitute always fires at the same moment of a request, so its trigger must not
+		// specify a moment.
 		targeted.Moment = ""
 	}
 	endPlain := func() error { return nil }
@@ -174,7 +172,8 @@ func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func(
 			_ = endPlain()
 		}
 	}
-	// Fall back to starting the outage now.
+	// The trigger is not supported, or the chosen request did not come within a ttl. Start the
+	// outage now instead.
 	end, err = b.inject(plain, nil)
 	return end, b.Now(), err
 }
@@ -188,8 +187,8 @@ func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 const maxRounding = 4
 
 // renews reports whether the lock renews its leases. It finds out by leaving a holder undisturbed
-// for longer than one lease, and seeing whether a waiter gets the lock. Any overlap of the holder
-// and the waiter is recorded in t.
+// for longer than one ttl, and seeing whether a waiter gets the lock. An overlap of the holder and
+// the waiter is normally recorded in t.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
@@ -206,11 +205,11 @@ func (s *session) renews(t *tally) (bool, error) {
 		s.Until(s.PollEvery, b.taken)
 	}
 	// A holder that neither renews nor has a deadline cannot know that its lease has ended, so it
-	// overlaps with the waiter. This test itself provokes that overlap: the other measurements
-	// never let such a holder outlast its lease. So the overlap is recorded in a tally that is
-	// thrown away. It still counts if the waiter got the lock well before the lease was over.
+	// overlaps with the waiter. That is no bug, provided that the lease lasted for nearly the whole
+	// ttl.
 	if b.taken() && silent() && !b.held[0].HasDeadline() &&
 		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
+		// Record the overlap in a tally that is thrown away.
 		t = new(tally)
 		s.blind = true
 	}

@@ -106,13 +106,12 @@ func ParseRenewal(text string) (r Renewal, err error) {
 }
 
 const (
-	// defaultDivisor gives the default renewal interval, a third of the ttl. The interval must not
-	// be longer than that, because a lease must leave time for two more attempts if a renewal
-	// fails.
+	// defaultDivisor gives the default renewal interval, a third of the ttl. That leaves time for
+	// two more attempts if a renewal fails.
 	defaultDivisor = 3
 	// frequentDivisor gives the renewal interval that is tried if the default does not meet the
-	// needs. Renewing even more often would gain little, because a holder can at best survive the
-	// ttl minus the interval, which is already 90% of the ttl.
+	// needs. Renewing even more often would gain little. A holder can at best survive an outage of
+	// the ttl minus the interval, and with this divisor that is already 90% of the ttl.
 	frequentDivisor = 10
 	// minRoundTrips is the least number of round trips to the server that must fit into the first
 	// ttl that Tune tries, so that the lock can work on a slow network.
@@ -227,8 +226,8 @@ type tuner struct {
 }
 
 // A series is a list of measured settings. The methods checkTTL, predict and guess require that the
-// settings have the same Renewal and are sorted by ttl. They must therefore not be called on
-// tuner.measured, which has all settings in the order of measurement.
+// settings have the same Renewal and are sorted by ttl. tuner.measured does not meet that
+// requirement.
 type series []*setting
 
 func byTTL(a, b *setting) int { return cmp.Compare(a.ttl, b.ttl) }
@@ -252,9 +251,9 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 		if err := m.checkTTL(t.c.Target); err != nil {
 			return err
 		}
-		// The interval r may be the more frequent one that Tune tries of its own accord. If the
-		// holder still renews only about every third of the ttl, the lock ignores the interval that
-		// it is given. Further ttls would then only repeat the measurements with the default
+		// If r is not among the configured intervals, it is the shorter one that Tune has added
+		// (see frequentDivisor). If the holder still renews only about three times per ttl, the
+		// lock ignores r. Further ttls would then only repeat the measurements with the default
 		// interval.
 		repeats := !slices.Contains(t.c.Renewals, r) && s.actualRenew() >= s.ttl/(defaultDivisor+1)
 		next := m.guess(t.c, r, s)
@@ -266,11 +265,11 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 }
 
 // measure measures the setting of target, adds it to t.measured, and returns it. If the setting has
-// been measured before, measure returns the earlier measurement. After an error, the setting is
-// added only if it has a failover time to show.
+// been measured before, measure returns the earlier measurement.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
 	// After the loop, known is the setting that was measured last, or nil if there is none.
+	// session.prepare uses it to skip tests whose outcome is the same for all settings.
 	var known *setting
 	for _, known = range t.measured {
 		if known.ttl == set.ttl && known.renew == set.renew {
@@ -306,6 +305,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if err == nil && set.failovers.stuck > 0 {
 		return nil, fmt.Errorf("there was no failover within %s: %s", duration(set.failovers.limit), ignoresTTL(target))
 	}
+	// Even after an error, keep the setting if its failover time has been measured.
 	if err == nil || set.failover >= 0 {
 		t.measured = append(t.measured, set)
 	}
@@ -386,12 +386,13 @@ func (m series) checkTTL(t Target) error {
 	case m.broken() || short < 0 || long < 0:
 		return nil
 	case first.renews && first.silent && short > 2*first.ttl:
-		// The holder kept its lock for twice the ttl with hardly a request, and failover is slow.
-		// So the real lease is much longer than the ttl.
+		// The holder kept its lock for twice the ttl with at most one request. A failover also took
+		// more than twice the ttl. So the real lease is much longer than the ttl.
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
 	case long < last.ttl/2 && last.partition().skipped == nil:
-		// Failover is too fast for the ttl. This counts only if the holder could be partitioned,
-		// because a plain crash closes connections, which rightly frees some locks at once.
+		// Failover is too fast for the ttl. That is evidence only if a partition could be injected.
+		// Without one, the holder is just crashed, which closes its connections and rightly frees
+		// some kinds of lock at once.
 		evidence = fmt.Sprintf("only %s with ttl %s", duration(long), last.ttl)
 	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3:
 		// A longer ttl should lengthen failover by the same amount, but failover grew by less than
@@ -440,9 +441,9 @@ func (s *setting) meets(n result.Needs) bool {
 	return s.fastEnough(n) && (n.Survive == 0 || s.survives >= n.Survive)
 }
 
-// worthRenewingMore reports whether Tune should try more frequent renewals. They are worth trying
-// if no setting meets the needs and the user has set Needs.Survive, because they let a holder
-// survive a longer outage.
+// worthRenewingMore reports whether Tune should try more frequent renewals, which let a holder
+// survive a longer outage. That can help only if the user has set Needs.Survive, and no setting
+// meets the needs yet.
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()

@@ -17,7 +17,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// secondCall is the Call of a mechanism that needs two faults. Its Trigger is that of the second fault.
+// secondCall is the value of Mechanism.Call for a failure of a probe with two faults.
+// Mechanism.Trigger then describes the second fault.
 const secondCall = "second-fault"
 
 // Name returns the mechanism of a symptom: the call and the kind of fault that are blamed for it.
@@ -28,27 +29,28 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return lockMechanism(r, s)
 }
 
-// Grouping treats two bugs as the same if they are blamed on the same call. Two steps of the
-// recovery, script.StepRetry and script.StepReuse, count as one call. In both, the victim acquires
-// its next lease after the fault.
+// Grouping treats two violations with the same symptom as one problem if they are blamed on the
+// same call.
 func (Workload) Grouping() workload.Grouping {
+	// These two steps of the recovery count as one call, because in both the victim acquires its
+	// next lease after the fault.
 	nextLease := func(m workload.Mechanism) bool { return m.Call == script.StepRetry || m.Call == script.StepReuse }
 	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
 		return m.SameCall(simpler) || nextLease(m) && nextLease(simpler)
 	}}
 }
 
-// lockMechanism returns the mechanism of a symptom that does not follow from the lock's contract. By
-// default, it blames the call in which the fault began, and the kind of that fault. The exceptions
-// give one name to a bug that many different probes would show.
+// lockMechanism returns the mechanism of a symptom that does not follow from the lock's contract.
+// By default, it blames the call in which the fault began, and the kind of that fault. But many
+// different probes may show the same bug, and the cases below give such a bug a single name.
 func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	p := r.Scenario.Probe
 	m := workload.Mechanism{Call: string(p.FindStep().Call), Trigger: workload.TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
 	harmful := harmfulStep(r, s)
 	switch {
 	case s.Kind == verdict.LeaseDropped && p.Fault.Effect == fault.ConflictReply:
-		// The trigger names the exact fault, because a library may handle a conflict differently from
-		// other errors.
+		// Name the exact fault instead of its general kind, because a library may handle a conflict
+		// differently from other errors.
 		m.Call = workload.LockCall
 		m.Trigger = workload.Trigger(fault.ConflictReply)
 	case symptomtext.Describe(s.Kind).NamesCause:
@@ -56,7 +58,8 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.Trigger != workload.ServerDown:
-		// No fault has hit this client, so the library has leaked something that the call needs.
+		// The fault has hit neither this client nor the server. So the call probably waits for
+		// something that the library has leaked.
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.Blocked:
@@ -88,13 +91,14 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return m
 }
 
-// harmfulStep returns the step that ended a valid lease, or "" if the symptom s is of another kind
-// or no step is to blame.
+// harmfulStep returns the step that is to blame for two holders or a lost lease. That is normally
+// the step in which the symptom s appeared. The result is "" for other symptoms, or if no step is
+// to blame.
 //
 // After its fault, every probe goes on with the steps of the recovery: the victim tries the lock
-// again, releases its ended lease, and later uses the lock once more. Shrinking cannot drop those
-// steps. If one of them does the harm, many different faults lead to that harm, so the step is
-// blamed instead of the fault.
+// again, releases its ended lease, and later uses the lock once more. If one of those steps does
+// the harm, many different faults lead to the same harm. lockMechanism then blames the step instead
+// of the fault.
 func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	step := workload.StepAt(r, s.At)
 	released := func(e history.Event) bool {
@@ -107,20 +111,20 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 		return script.StepLateRelease
 	case step.Step != script.StepLateRelease:
 	case !slices.ContainsFunc(r.History, released):
-		// The step has not released anything yet. It has only queried the lease, and so revealed harm
-		// that was done earlier.
+		// The step of the late release has not released anything yet. It has only asked whether the
+		// lease is valid, and so revealed harm that was done earlier.
 		return ""
 	case s.Kind == verdict.TwoHolders && s.Client == script.Victim:
-		// The victim is the second holder, but a release grants nothing. So the grant belongs to the
-		// victim's earlier retry, and has arrived only now.
+		// The victim has become the second holder during its late release, but a release grants
+		// nothing. So the grant is the delayed result of the victim's earlier retry.
 		return script.StepRetry
 	}
 	return step.Step
 }
 
-// followsLateRelease reports whether a late release has succeeded during the exclusive hold that is
-// current at the given time. Only releases before that time count. A late release is the release of
-// an earlier lease that had already expired.
+// followsLateRelease reports whether the exclusive hold that is current at the given time has been
+// exposed to a late release. A late release is the successful release of an earlier lease that had
+// already expired. It counts if it came after the hold began, and before the given time.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
 	expired := map[int64]bool{} // by grant

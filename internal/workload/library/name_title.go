@@ -59,10 +59,12 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 	return strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 }
 
-// placeOf says where the fault of p begins. A fault at the start of a hold is not said to be in the
-// renewal, because the lock may have no renewals.
+// placeOf returns the words with which a title says where the fault of p begins, such as "in the
+// release".
 func placeOf(p script.Probe) string {
 	if p.FindStep().Holds() && p.Point.Index == 0 {
+		// Do not say "in the renewal". This fault begins with the hold and not at a request, and
+		// the lock may have no renewals at all.
 		return "during a hold"
 	}
 	return "in the " + string(p.FindStep().Call)
@@ -94,8 +96,8 @@ var causes = map[string]string{
 	script.VerbClose:        "closing a client",
 }
 
-// titles has fixed titles, by kind of finding. The cause of these findings is neither the probe's
-// script nor its fault, so titleOf cannot build a title from either.
+// titles has fixed titles, keyed by Mechanism.Kind. The cause of these findings is neither the
+// probe's script nor its fault, so titleOf cannot build a title from either.
 var titles = map[string]string{
 	"release/late/two-holders": "A late release removes the next holder's lock",
 	"release/late/lease-lost":  "A late release ends the next holder's lease",
@@ -107,8 +109,8 @@ var titles = map[string]string{
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }
 
-// optional has the calls that a correct library may refuse. It maps each call to the ability that
-// an adapter declares if scripts may make that call.
+// optional has the calls that a correct library may refuse. It maps each call to the ability by
+// which an adapter declares that its library supports the call.
 var optional = map[string]protocol.Capability{
 	script.VerbReenter:     protocol.CanReenter,
 	script.VerbReadInWrite: protocol.CanReadInWrite,

@@ -22,7 +22,7 @@ import (
 )
 
 // sample runs each of the scripts without a fault, and adds the runs to e.samples. A script runs
-// twice, or once in the simulator, where runs do not differ. The argument retry is the number of
+// twice, or once in the simulator, where runs do not differ. The argument "retry" is the number of
 // earlier attempts at this measurement.
 func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*executor.Result, error) {
 	var probes []script.Probe
@@ -41,13 +41,8 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 	return results, nil
 }
 
-// measure sets the profile. It measures the lease first, because the other scripts are timed by the
-// lease.
-//
-// A busy host makes everything take longer, so the shorter time of two samples counts. Three
-// results are suspect: a slow takeover, a slow hand-off, and a lease that was not renewed. If the
-// host stalled in all samples of such a result, the stalls may have caused it, and measure starts
-// over.
+// measure sets the profile. It measures the length of the lease first, because the waits of the
+// other scripts depend on that length.
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
@@ -62,6 +57,8 @@ func (e *planner) measure(ctx context.Context) error {
 		e.measureUse(results)
 		m := e.Profile
 		ttl := e.Scenario.TTL
+		// A stall of the host can cause each of these three results. If the host stalled in all
+		// samples that show such a result, measure again.
 		slowTakeover := m.Takeover.D() > timing.SlowTakeover(ttl.D()) && allStalled(expiries)
 		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
 		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
@@ -80,11 +77,11 @@ func (e *planner) contract() history.Contract {
 }
 
 // contradiction says how the profile contradicts the declared kind of lease, or returns "" if it
-// does not. With a wrong declaration, the checker would excuse harm that the lock can avoid, so the
-// probes can still show bugs but cannot show that there are none.
+// does not. A wrong declaration makes the checker excuse harm that the lock could avoid. The probes
+// may then miss bugs, so the exploration counts as incomplete.
 //
-// A lease that ends too soon, or never ends, is not mentioned here, because the checker reports it
-// as a violation.
+// A lease that ends too soon, or never ends, is left to the checker, which reports it as a
+// violation.
 func (e *planner) contradiction() string {
 	m := e.Profile
 	switch kind := e.contract().Lease; {
@@ -103,10 +100,6 @@ const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 
 // measureExpiry starts a new profile with the length of the lease and the time of a takeover, and
 // returns the samples that show them.
-//
-// If the lock of a crashed holder is not freed in time, the profile says that the lock is permanent,
-// and the scripts do not wait for an expiry. Unless the lock is declared permanent, the probe
-// script.Crashed then reports a violation.
 func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Result, error) {
 	kind := e.contract().Lease
 	ttl := e.Scenario.TTL
@@ -116,8 +109,8 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	if err != nil {
 		return nil, err
 	}
-	// A grant without any request means that the lock bypasses the proxy. The executor makes a
-	// similar test during the warm-up, but the requests that it sees there may only have opened the
+	// A grant without any request means that the lock bypasses the proxy. The executor's own test
+	// during the warm-up can miss that, because it is satisfied by requests that only open the
 	// connection.
 	if results[0].Bypassed {
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
@@ -151,6 +144,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		m.Takeover = max(ttl, m.Lease)
 	}
 	if m.Takeover == 0 {
+		// The lock is declared permanent, or a crashed holder's lock was not freed in time. The
+		// scripts must then not wait for an expiry. In the second case, the probe script.Crashed
+		// reports a violation.
 		tokens := e.Scenario.Promises(e.Subject).Tokens
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: tokens}
 	}
@@ -188,13 +184,14 @@ func (e *planner) measureUse(results []*executor.Result) {
 	m.LossSignal = e.Subject.LossSignal || e.Scenario.Promises(e.Subject).LossNotice
 }
 
-// showsSharing reports whether two threads of a client held the lock at once, though that is not declared.
+// showsSharing reports whether two threads of a client held the lock at once in r, although the
+// contract does not allow that.
 func showsSharing(r *executor.Result) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Declare.SharedByThreads && !s.Undecided })
 }
 
-// noteProfile tells the user which checks the measured times make impossible, and whether those
-// times look unsafe.
+// noteProfile tells the user which checks cannot be made with the measured times. It also warns if
+// the holder renews too rarely to keep its lease.
 func (e *planner) noteProfile() {
 	m := e.Profile
 	t := limits.NewTiming(m, e.Scenario.TTL.D())
@@ -209,7 +206,8 @@ func (e *planner) noteProfile() {
 	}
 }
 
-// shorter returns the smaller of two durations, where 0 means unknown.
+// shorter returns the smaller of two durations, where 0 means unknown. Of two measured times, the
+// shorter one is more reliable, because a busy host makes everything take longer.
 func shorter(known scenario.Duration, sample time.Duration) scenario.Duration {
 	if known == 0 || sample > 0 && sample < known.D() {
 		return scenario.Duration(sample)
@@ -230,9 +228,8 @@ func succession(h history.Events) (first, next history.Event, ok bool) {
 	return h[i], h[i+max(0, j)], j > 0
 }
 
-// measureLease adds a sample of script.Crashed to m. The lease is the validity that the victim
-// reported. If the lock has no deadline, the lease is at least the time from the victim's grant to
-// the start of the observer's last refused try.
+// measureLease updates m from r, a sample of script.Crashed. The length of the lease is normally
+// the time that the victim's lease had left when it was granted.
 func measureLease(m *history.Profile, r *executor.Result) {
 	first, next, ok := succession(r.History)
 	if !ok {
@@ -242,6 +239,8 @@ func measureLease(m *history.Profile, r *executor.Result) {
 	m.Deadline = r.Outcome.Validity > 0
 	m.Tokens = first.Token != 0
 	lease := r.Outcome.Validity
+	// If the lock reports no deadline, use a lower bound instead: the time from the victim's grant
+	// to the start of the observer's last refused try.
 	var invoked int64
 	for _, e := range r.History {
 		isTry := e.Client == script.Observer && e.Op == history.OpAcquire
@@ -256,17 +255,16 @@ func measureLease(m *history.Profile, r *executor.Result) {
 	m.Lease = max(m.Lease, scenario.Duration(lease))
 }
 
-// measureHold adds a sample of script.Hold to m: whether and how often the holder renews, and how
-// often the contender polls.
-//
-// Whatever the subject declares, a lease counts as renewed if it lasted for the whole hold or if
-// the lock reported renewals. If such a lease counted as fixed, the scripts would wait in vain for
-// it to expire.
+// measureHold updates m from r, a sample of script.Hold. The sample shows whether and how often the
+// holder renews, and how often the contender polls.
 func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	_, next, ok := succession(r.History)
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
 	kept := !ok || time.Duration(next.At) > hold.To
+	// Even a lease that is not declared as renewed counts as such if the lock reported renewals, or
+	// if the lease lasted for the whole hold. The scripts would otherwise wait in vain for it to
+	// expire.
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
@@ -279,9 +277,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))
 }
 
-// repeatsOnlyIdleOps reports whether the requests repeat at least one operation, and repeat only
-// operations that an idle client sends too. A holder with such requests keeps a session alive, and
-// does not renew the lock itself.
+// repeatsOnlyIdleOps reports whether some operation occurs more than once among the requests, and
+// every such operation is one that an idle client sends too. A holder with such requests keeps a
+// session alive, and does not renew the lock itself.
 func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 	seen := map[string]bool{}
 	repeats := false
@@ -304,18 +302,17 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 		// says nothing about this client.
 		return q.Client == client && !q.Background && q.Op != "Wait"
 	})
-	// Give all of a holder's requests the same operation, because its renewals need not all be
-	// alike. The requests that an idle client sends too stay separate.
+	// A holder's renewals may use several operations, so count its requests as one operation. Keep
+	// apart only the operations that an idle client sends too.
 	for i, q := range requests {
 		if client == script.Victim && !e.idleOps[q.Op] {
 			requests[i].Op = ""
 		}
 	}
 	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
-	// Return the median of the gaps, weighted by their length. A write that conflicts with another
-	// client's write is retried at once. On a busy host, even that retry can come so late that the
-	// function repetitions keeps its gap. Such gaps can be the majority, but they add up to little
-	// time, so the weighting discounts them.
+	// Return the median of the gaps, weighted by their length. The weighting discounts the short
+	// gaps before retries, such as that of a write which conflicted with another client's write. On
+	// a busy host, those gaps can exceed timing.SameCall, and can even be the majority.
 	slices.Sort(gaps)
 	left := total(gaps) / 2
 	for _, gap := range gaps {
@@ -328,10 +325,8 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 }
 
 // repetitions returns the gaps between the requests of the operation that is repeated most often.
-// It drops the gaps that are no longer than the argument succession, because such requests belong
-// to one renewal or poll. It passes over an operation whose gaps add up to less than half of
-// another operation's total. Such an operation was repeated only briefly, as in one series of
-// retries.
+// It leaves out gaps that are no longer than the given duration, because requests so close together
+// belong to one renewal or poll.
 func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
 	last := map[string]time.Duration{} // when each operation was last sent
 	gaps := map[string][]time.Duration{}
@@ -344,6 +339,8 @@ func repetitions(requests []wire.Request, succession time.Duration) (most []time
 		last[q.Op] = q.Sent
 	}
 	for _, q := range requests {
+		// Skip an operation whose gaps add up to less than half of the greatest such sum. That
+		// operation was repeated only briefly, as in one series of retries.
 		if g := gaps[q.Op]; len(g) > len(most) && total(g) >= longest/2 {
 			most = g
 		}

@@ -17,28 +17,29 @@ import (
 // Kubernetes is the name of the Kubernetes backend.
 const Kubernetes = "kubernetes"
 
-// A store says how applications usually find one kind of server. Its variables and settings have the
-// form NAME=VALUE, and the values may contain placeholders such as {address}.
+// A value of type store says how applications usually find one kind of server. Its variables and
+// settings have the form NAME=VALUE, and the values may contain placeholders such as {address}.
 type store struct {
 	// url is the template for the placeholder {url}.
 	url string
-	// variables decide which server an application reaches. They are set even if another store is
-	// under test, because an unset variable could lead to the user's own server. A loader of .env
-	// files might fill it in, or the client might default to localhost.
+	// variables has the environment variables that decide which server an application reaches. They
+	// are set even if another store is under test, because an unset variable could lead to the
+	// user's own server. A loader of .env files might fill it in, or the client might default to
+	// localhost.
 	variables []string
 	// settings are further variables, such as a user name. They are set only if this store is under
 	// test.
 	settings []string
 }
 
-// awsVariables are the variables that DynamoDB and S3 share. They have made-up keys and hide the
-// user's configuration files, so that a client which ignores the endpoint and reaches the real AWS is
-// refused there.
+// awsVariables are the variables that DynamoDB and S3 share. They set made-up access keys, and hide
+// the user's configuration files. A client that ignores the endpoint and reaches the real AWS is
+// therefore refused there.
 var awsVariables = []string{
 	"AWS_ENDPOINT_URL={url}", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
 	"AWS_ACCESS_KEY_ID={user}", "AWS_SECRET_ACCESS_KEY={password}",
-	// An empty HOME does not hide these files from Java, which finds the real home directory without
-	// HOME.
+	// Commands get an empty directory as HOME, but Java finds the user's real home directory
+	// anyway. So these two files are hidden explicitly.
 	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
 }
 
@@ -61,8 +62,8 @@ func named(names ...string) (variables []string) {
 // The function "with" appends the further arguments to a copy of the first, and returns that copy.
 func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
-// stores maps a kind of server to its store. The kind of a backend is its name up to the first
-// hyphen.
+// stores has an entry for each kind of server. The key for a backend is the backend's name up to
+// the first hyphen.
 var stores = map[string]store{
 	"consul":   {url: "http://{address}", variables: with(named("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
 	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
@@ -125,25 +126,27 @@ func storeOf(backendName string) store {
 	return stores[kind]
 }
 
-// closedAddress is an address at which nothing listens. Programs get it for every store other than
-// the one under test. Port 1 belongs to an obsolete protocol. A port that merely happens to be free
-// would not do, because it might be given to the server of another probe.
+// closedAddress is an address at which nothing listens. Applications get it for every store other
+// than the one under test. Port 1 belongs to an obsolete protocol. A port that merely happens to be
+// free would not do, because it might be given to the server of another probe.
 const (
 	closedHost, closedPort = "127.0.0.1", "1"
 	closedAddress          = closedHost + ":" + closedPort
 )
 
-// kubeconfig returns the contents of a kubeconfig file with a single cluster. The cluster has the
-// given address if the backend may be a Kubernetes API server. Otherwise it has closedAddress.
+// kubeconfig returns the contents of a kubeconfig file with a single cluster. If the server uses
+// TLS, the caller must write the root certificates to caFile.
 //
-// If the server uses TLS, the file refers to caFile for the root certificates, and the caller must
-// write caFile. The certificates are not included in the kubeconfig file, because some clients cannot
-// read them there. The file cannot have both forms either, because client-go rejects that.
+// The cluster has the given address if the backend could be a Kubernetes API server: it is named
+// so, uses TLS, or is a plain TCP address. Otherwise the cluster has closedAddress.
 func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}
 	switch {
 	case access.PEM != nil:
+		// Refer to the certificates by file name, because some clients cannot read certificates
+		// that are embedded in a kubeconfig file. Giving both forms is no option: client-go rejects
+		// that.
 		cluster = object{"server": "https://" + address, "certificate-authority": caFile}
 	case strings.HasPrefix(backendName, Kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
 		cluster = object{"server": "http://" + address}

@@ -21,13 +21,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. They do not
-// name the step in which a fault began, because the fault may last through all steps.
+// taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. The
+// mechanisms do not name the step in which a fault began, because the fault may last through all
+// steps.
 const taskCall = "task"
 
-// The constant "crashed" is the workload.Trigger, or kind of fault, for the faults that kill a
-// replica. It is kept apart from workload.InterruptedCall, which also covers lost messages, because a
-// crash and a lost message harm a task in different ways.
+// The constant "crashed" is the kind of fault that a mechanism blames if a replica was killed. The
+// more general workload.InterruptedCall would also cover lost messages, but a crash and a lost
+// message harm a task in different ways.
 const crashed workload.Trigger = "crashed"
 
 // taskFault returns the fault that is blamed for the symptom s of r. That is the zero Fault if the
@@ -45,8 +46,6 @@ func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
 }
 
 // Name returns the mechanism of a symptom. The mechanism blames the kind of the fault, and no step.
-// The declared delivery may allow a symptom, as at-least-once allows a task to run twice. Such a
-// symptom has the same mechanism for all faults, unless the server has broken its own guarantees.
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	f := taskFault(r, s)
 	kills := map[fault.Effect]workload.Trigger{
@@ -56,13 +55,15 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
 	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
+		// The symptom is a limitation: the user's --delivery allows it, as at-least-once allows a
+		// task to run twice. Give it the same mechanism for all faults.
 		m.Trigger = workload.AnyFault
 	}
 	return m
 }
 
-// Grouping says when the report lists a bug under a simpler finding: when that finding has the same
-// mechanism, or shows the same symptom without any fault.
+// Grouping lists a violation under the finding of a simpler probe in two cases: both have the same
+// mechanism, or the simpler probe shows the same symptom without any fault.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{
 		IDPerProbe:       true,

@@ -20,15 +20,15 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. replica.Group.Play describes the use of l and the
-// errors.
+// the caller must still pass to the checker. Play first waits until the limiter admits the probe.
+// Its errors are those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire, or came too late to
 // interrupt a task. Otherwise the status is empty.
 //
 // If the probe has no profile, Play makes the application's first run, and returns the measured
-// profile in the result's Scenario.Probe. That profile lacks the time for which an interrupted task
-// waits, which only a run with a crash can show.
+// profile in the result's Scenario.Probe. That profile does not yet say how long it takes until an
+// interrupted task begins again, because only a run with a crash can show that.
 func Play(
 	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
 ) (*executor.Result, error) {
@@ -56,9 +56,9 @@ func Play(
 // Params returns the parameters with which the history of the probe s.Probe is checked; see
 // replica.Params. s must have an application.
 //
-// If the lease is unknown, the TTL is s.TTL. The profile's Takeover says how long an interrupted task
-// waited until it began again. It is not used as an estimate of the lease, because a queue may hand a
-// task out again long after the lease has expired.
+// If the length of the application's lease is unknown, s.TTL stands in for it. The profile's
+// Takeover would be a poor estimate. It says how long it took until an interrupted task began
+// again, and a queue may hand a task out again long after the lease has expired.
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
@@ -76,9 +76,8 @@ type group struct {
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// requests is the classifier of requests. It counts a request as work if the request begins or
-	// ends a task. It has no pattern of the lock's requests, so every other request counts as the
-	// lock's.
+	// requests classifies the replicas' requests. A request that begins or ends a task counts as
+	// work, and every other request counts as one of the lock's requests.
 	requests *replica.Classifier
 	// tasks follows the application's tasks.
 	tasks taskTracker

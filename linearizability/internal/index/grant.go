@@ -28,15 +28,15 @@ type Grant struct {
 	Release *Call
 	// Renewal is the last renewal that succeeded.
 	Renewal *Call
-	// Refusal is the first renewal whose failure proves that the store no longer had the lease. A
-	// failure proves nothing if the lease may have expired by the holder's clock, because the library
-	// may then refuse the renewal without asking the store.
+	// Refusal is the first renewal that failed while the lease cannot have expired by the holder's
+	// clock. Such a failure proves that the store no longer had the lease. A later failure does
+	// not, because a library may refuse to renew an expired lease without asking the store.
 	Refusal *Call
 	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
 	// among them.
 	Calls []*Call
-	// Holds has at least one hold. It has more if the lease ended for its holder and then became
-	// valid again.
+	// Holds has the grant's holds. There is one, unless the lease ended for its holder and then
+	// became valid again.
 	Holds []*Hold
 	// Sent is the earliest time at which the acquire may have taken effect. It is the time of the
 	// invoke, unless the history records a later bound (see history.Event.NotBefore).
@@ -45,7 +45,7 @@ type Grant struct {
 	// It equals Sent at first, and each successful renewal advances it to when that renewal was sent.
 	Extended time.Duration
 	// Losses has the loss signals and failed renewals that came while the holder still relied on
-	// the lease: before any expiry, loss signal, release or crash.
+	// the lease. The holder stops relying on it at the first expiry, loss signal, release or crash.
 	Losses []Loss
 
 	Ending
@@ -73,8 +73,8 @@ type Ending struct {
 	// Crash is when the client crashed. A crash after the release or the loss signal does not
 	// count.
 	Crash time.Duration
-	// Closed is when the client was closed. It is set only if the lease had expired by then, and the
-	// holder had not yet got the loss signal. A closed client need not give that signal.
+	// Closed is when the client was closed, if the lease had expired by then and the loss signal
+	// was still due. A closed client need not get that signal any more.
 	Closed time.Duration
 }
 
@@ -82,12 +82,12 @@ type Ending struct {
 // knowledge. They are not recorded, but derived from the whole history by Index.deriveExpiries.
 //
 // Several of the fields concern retakes. In a retake, a client acquires a lock that it already
-// holds, and is given its own lease again. That can happen unless the lock promises NoRetake. The
-// two grants are then one lease in the store, and releasing either grant may end both.
+// holds, and gets a second grant for the lease that it already has. Releasing either grant may then
+// end both. Retakes are assumed to be possible unless the lock promises NoRetake.
 type Bounds struct {
-	// Expiry is the earliest time at which the lease may have ended other than by its own release.
-	// Normally it is Extended plus the promised ShortestLease. Tampering, a retake or the release of
-	// another grant of the same lease can make it earlier.
+	// Expiry is the earliest time at which the lease may have ended, other than by the release of
+	// this grant. Normally it is Extended plus the promised ShortestLease. Tampering, a retake or
+	// the release of another grant of the same lease can make it earlier.
 	Expiry time.Duration
 	// Retaken is the earliest time at which the client may have retaken the lease, or Never.
 	Retaken time.Duration
@@ -102,22 +102,23 @@ type Bounds struct {
 	// Tampered is the first time, at or after Extended, at which something other than a client
 	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
-	// Rank is Token if the token can be used to order the grant among the other grants, and otherwise
-	// 0. A token can be used if the lock promises tokens and the grant precedes all tampering,
-	// because tampering may reset the tokens.
+	// Rank orders the grant among the other grants, or is 0 if the order is unknown. It equals
+	// Token if the lock promises tokens and the grant precedes all tampering. Later tokens give no
+	// order, because tampering may reset them.
 	Rank uint64
 
 	// Reacquired means that this grant may itself be a retake of a lease that the client already
 	// had.
 	Reacquired bool
-	// Merged means that the lease may have been retaken before the last response about this grant,
-	// such as the result of its release. That response may then describe the later grant.
+	// Merged means that the lease may have been retaken before the acquire, a renewal or the
+	// release of this grant returned. The result of that call may then describe the retake, and not
+	// this grant.
 	Merged bool
 	// MayEndEarly means that tampering or another call of the same client may have ended the lease
 	// before the release of this grant did.
 	MayEndEarly bool
-	// Doubt is the reason why the grant may have ended early, that is, before it expired or was
-	// released. It is NotExempt if there is no such reason.
+	// Doubt is the reason why the grant may have ended before it expired or was released, such as
+	// tampering or a retake. It is NotExempt if there is no such reason.
 	Doubt Exemption
 }
 
@@ -152,9 +153,8 @@ type Hold struct {
 	// Span is half-open: the client no longer holds the lock at To. To is Never if the hold
 	// outlasted the history.
 	Span
-	// Acquire is the span of the acquire that gave the grant. For a replica, it is the interval in
-	// which the replica must have got the lock. That interval begins with the replica's start or its
-	// previous unit of work, and ends when the hold begins.
+	// Acquire is the span of the acquire that gave the grant. A replica has no visible acquire, so
+	// the span runs from the replica's start, or its previous unit of work, until the hold begins.
 	Acquire Span
 	Client  int
 	Lock    string
@@ -170,8 +170,9 @@ type Hold struct {
 	// EndOp is the operation of the event that ended the hold: OpRelease, OpExpire, OpLost or
 	// OpCrash. It is zero if the hold did not end, and for a replica.
 	EndOp history.Op
-	// Known is when the holder certainly knew that the hold had ended, or Never. It is later than
-	// To if a loss signal may have come some time before it was recorded.
+	// Known is when the holder certainly knew that the hold had ended, or Never. It usually equals
+	// To. But if the time of a loss signal is uncertain, To is the earliest possible time of the
+	// signal, and Known is the latest.
 	Known time.Duration
 	// Confirmed is when the holder last asked whether its lease was valid and was told that it was.
 	// It is 0 if the holder never got that answer.
@@ -198,5 +199,5 @@ func (h *Hold) Excludes(other *Hold) bool {
 }
 
 // Later returns the holds of the same lock that began after h. It must not be called on the hold of
-// a replica, which has no Lock.
+// a replica, for which h.Grant.Lock is nil.
 func (h *Hold) Later() []*Hold { return h.Grant.Lock.Holds[h.position+1:] }

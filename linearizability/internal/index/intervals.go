@@ -24,8 +24,8 @@ func (s Span) Text() string { return Text(s.To - s.From) }
 // An IntervalSet is a set of closed intervals that can quickly count how many of them overlap a
 // given interval. The zero value is an empty set.
 type IntervalSet struct {
-	// The slices from and to have the starts and the ends of the intervals. They are sorted
-	// separately, so from[i] and to[i] need not belong to the same interval.
+	// These slices have the starts and the ends of the intervals. They are sorted separately, so
+	// from[i] and to[i] need not belong to the same interval.
 	from, to []time.Duration
 	// sorted reports whether from and to have been sorted since the last Add.
 	sorted bool
@@ -45,7 +45,8 @@ func (w *IntervalSet) Overlapping(from, to time.Duration) int {
 		slices.Sort(w.to)
 		w.sorted = true
 	}
-	// Count the intervals that do not begin after [from, to], and subtract those that end before it.
+	// Count the intervals that begin by the end of [from, to], and subtract those that end before
+	// its start.
 	began := sort.Search(len(w.from), func(i int) bool { return w.from[i] > to })
 	over := sort.Search(len(w.to), func(i int) bool { return w.to[i] >= from })
 	return began - over

@@ -42,8 +42,8 @@ func demands(p *timeline.Pass) (all []*demand) {
 		lock   string
 	}
 	latest := map[key]*demand{}
-	// The variable soon is the limit on the gap between two acquires of one demand. Stalls of the
-	// host do not count.
+	// Two acquires belong to one demand only if the gap between them is shorter than this. Stalls
+	// of the host are subtracted from the gap.
 	soon := p.PollEvery + p.Release
 	for _, k := range p.Calls {
 		if k.Op != history.OpAcquire {
@@ -98,8 +98,8 @@ func waiterGranted(p *timeline.Pass) {
 // than the liveness timeout.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
-	// Measure the wait at its end, and also before each fault or grant, because the waiting time
-	// counts from zero again after those.
+	// A fault, or a grant to another client, restarts the count of the waiting time. So measure the
+	// wait just before each of those, as well as at its end.
 	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
@@ -120,10 +120,11 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 	return false
 }
 
-// passedAt returns the start of each successful acquire that began while the demand d had already
-// lasted for longer than the liveness timeout. The wait must be measured at those times, because
-// freeSince looks back only as far as the last hold. A later measurement would miss the time in
-// which the lock was free before that hold.
+// passedAt returns the times at which other acquires passed the demand d: the start of each
+// successful acquire that began when d had already lasted for longer than the liveness timeout.
+//
+// The wait of d must be measured at those times. freeSince looks back only as far as the last hold,
+// so a later measurement would miss the time in which the lock was free before that hold.
 func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	for _, h := range p.HoldsOf(d.last.Lock) {
 		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
@@ -134,8 +135,8 @@ func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 }
 
 // checkBlocked reports a warning if the demand d waited for longer than p.Unblock after brief
-// faults, although nobody held the lock. A lease has then probably stayed in the store until it
-// expired, although the lock could have removed it.
+// faults, although nobody held the lock. The likely cause is a lease that the lock could have
+// removed from the store, but left to expire.
 func checkBlocked(p *timeline.Pass, d *demand) {
 	released, since := releasedSince(p, d.last.Lock, d.To)
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.Unblock) {
@@ -179,8 +180,8 @@ func workResumes(p *timeline.Pass) {
 	if len(p.Index.Events) > 0 {
 		last = p.Index.Events[0].Time()
 	}
-	// lastWork is the last event that showed progress, such as a unit of work. Before the first such
-	// event, it is the first event, or -1 in an empty history.
+	// lastWork is the index of the last event that showed progress, such as a unit of work. Until
+	// there is such an event, it is 0, or -1 if the history is empty.
 	lastWork := min(0, len(p.Index.Events)-1)
 
 	// check checks the idle time that ends at the given time. The idle time counts from zero again at
@@ -217,9 +218,7 @@ func workResumes(p *timeline.Pass) {
 }
 
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
-// release must not be refused, provided that no request failed or timed out around that release. A
-// refusal is allowed if another client has asked for the lock in the meantime, because that client
-// may have the lock, or be ahead in the queue of a fair lock.
+// release must not be refused.
 func releaseFrees(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {
@@ -229,6 +228,9 @@ func releaseFrees(p *timeline.Pass) {
 			continue
 		}
 		released, since := releasedSince(p, k.Lock, k.From)
+		// Skip the try if a request may have failed around the release. Also excuse it if another
+		// client has asked for the lock since. That client may have the lock, or be ahead in the
+		// queue of a fair lock.
 		if released != cleanly || p.Exempts(contested(p, k, since), index.ExemptMayBeHeld) {
 			continue
 		}

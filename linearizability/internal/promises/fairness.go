@@ -76,20 +76,19 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
-// grantsToOthers counts the grants of k's lock to other clients, between the time in the argument
-// from and the end of the wait k. As a shortcut, it counts the grants to k's own client too if the
-// total does not exceed limit, because no violation is possible then.
-//
-// If k is a reader, grants to other readers count only up to the time readersUntil. A reader that
-// polls needs some time to notice that it may share the lock. Any number of other readers may be
-// granted the lock during that time, but their grants do not delay k.
+// grantsToOthers counts the grants of k's lock to other clients, from the given time to the end of
+// the wait k. A result that does not exceed the limit may be higher than the true count.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
+		// No violation is possible, so save the work of looking at each grant.
 		return hi - lo
 	}
 	n := 0
 	for _, g := range x.ByName[k.Lock].Grants[lo:hi] {
+		// If k is a reader, grants to other readers count only up to readersUntil. A reader that
+		// polls needs some time to notice that it may share the lock. Any number of other readers
+		// may be granted the lock in that time, without delaying k.
 		if g.Client != k.Client && (g.Mode.Excludes(k.Mode) || g.Acquire.To <= readersUntil) {
 			n++
 		}
@@ -150,7 +149,7 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 func placedBy(k *index.Call, p *history.Params) time.Duration {
 	at := k.From + timeToEnqueue(p, k.Client)
 	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
-		// Even a client that is not paused may be scheduled up to NoticeSlack late.
+		// Even a client that is not paused may run up to NoticeSlack late.
 		return at + p.NoticeSlack
 	}
 	return at + p.Promises.FairAfter
@@ -190,8 +189,8 @@ func (x *checker) overtakenAtAll(
 // overtakenAfterRelease is like overtakenAtAll, for a lock that promises FairAfter but not
 // StrictOrder. Such a lock has three further exceptions:
 //
-//   - A try may overtake. So may an acquire that has reached its wait limit, because it may end
-//     with one last try.
+//   - A try may overtake. So may a blocking acquire whose time to wait has run out, because it may
+//     end with one last try.
 //   - A takeover may overtake, because after an expiry the lock may go to the client that has
 //     watched the lease for longest.
 //   - A wait is exempt if more than one other client was disturbed during the wait, because a lock
@@ -214,8 +213,9 @@ func (x *checker) overtakenAfterRelease(
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
-		// g has passed k, which is wrong unless g was a try or may have been a takeover. g was not a
-		// takeover if it is a reader that joined another reader, or if the lock had been released.
+		// g has passed k, which is wrong unless g was a try or may have been a takeover. A takeover
+		// is ruled out if g is a reader that joined another reader, or if the lock had been
+		// released.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
@@ -226,13 +226,13 @@ func (x *checker) overtakenAfterRelease(
 	return nil, index.NotExempt
 }
 
-// releasedBy reports whether the lock had been released successfully by the given time. That
-// requires a release of the last of the grants. It also requires a release by each reader just
-// before that grant that has the same token, because those readers shared the lock. Without these
-// releases, a grant at that time may be a takeover. grants must not be empty.
+// releasedBy reports whether the last of the grants had been released successfully by the given
+// time. If not, a new grant at that time may be a takeover. The slice must not be empty.
 func releasedBy(grants []*index.Grant, at time.Duration) bool {
 	last := grants[len(grants)-1]
 	for _, g := range slices.Backward(grants) {
+		// Also require a release by the readers that shared the lock with the last grant. They come
+		// directly before that grant, and have the same token.
 		if g != last && (g.Mode == history.Exclusive || g.Token != last.Token) {
 			break
 		}

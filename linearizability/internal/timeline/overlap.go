@@ -17,12 +17,8 @@ import (
 )
 
 // ForModel converts holds to the form that package model checks. The ID of each result is its
-// position in holds. The function end returns the earliest time at which a hold may have ended,
-// which lets the caller apply excuses.
-//
-// Package model accepts an interval of possible times for the start of a hold, and another for its
-// end. ForModel normally reduces them to the latest start and the earliest end. That loses no legal
-// order, because shortening a hold can only remove conflicts.
+// position in the given slice. end(h) must return the earliest time at which h may have ended. By
+// returning a time before the recorded end, the caller applies an excuse.
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
@@ -33,6 +29,9 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 			Token:      h.Token,
 			Reacquired: true, // a client may repeat the token of its previous hold
 		}
+		// Package model accepts a range of possible times for the start of a hold, and another for
+		// its end. Give it only the latest start and the earliest end. That favors the lock,
+		// because a shorter hold can only have fewer conflicts.
 		m.Acquire = model.At(h.From)
 		m.End = model.At(end(h))
 		if m.End.To < h.From {
@@ -50,8 +49,8 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 func OwnEnd(h *index.Hold) time.Duration { return h.To }
 
 // Conflict returns nil if the holds are linearizable for the model m. Otherwise it returns a
-// minimal subset of the holds that is not linearizable, in their original order. The function end
-// is as for ForModel, and the errors are those of model.Conflict.
+// minimal subset of the holds that is not linearizable, in their original order. The last argument
+// is passed to ForModel. The errors are those of model.Conflict.
 func (p *Pass) Conflict(
 	m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration,
 ) (conflict []*index.Hold, err error) {
@@ -120,17 +119,17 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 }
 
 // Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
-// that lock. The result cases is the number of acquires that were in progress while no permit was
-// free for them under the model m. The result excess is the number of acquires that were granted at
-// such a time.
+// that lock. The first result counts the acquires that were in progress while no permit was free
+// for them under the model m. The second result counts the acquires that were granted at such a
+// time.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
-	// Both arrays are indexed by history.Mode. The array all has the holds of all clients together,
-	// and the array own has the same holds by client. A hold does not include its end, but the
-	// intervals of a set do, so each hold is added as ending at To-1.
+	// The first array has the holds of all clients together, and the second has the same holds by
+	// client. Both are indexed by history.Mode.
 	all := [2]index.IntervalSet{}
 	own := [2]index.ClientIntervals{{}, {}}
 	for _, h := range holds {
 		if h.To > h.From {
+			// A hold does not include its end, but the intervals of a set do. So subtract 1ns.
 			all[h.Mode].Add(h.From, h.To-1)
 			own[h.Mode].Of(h.Client).Add(h.From, h.To-1)
 		}
@@ -153,9 +152,9 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 	}
 	// count adds a case if an acquire that lasted for [from, to) found no permit.
 	count := func(client int, mode history.Mode, from, to time.Duration) {
-		// With one permit, any hold during the call is enough. In a semaphore, holds that follow
-		// each other would add up as if they were concurrent, so only the first and the last
-		// instant of the call are examined.
+		// With one permit, any hold during the call is enough. With several permits, that test
+		// would be wrong: it would add up holds that follow each other as if they were concurrent.
+		// So for a semaphore, only the first and the last instant of the call are examined.
 		during := m.Permits == 1 && full(client, mode, from, to)
 		if during || full(client, mode, from, min(from+1, to)) || full(client, mode, to-1, to) {
 			cases++

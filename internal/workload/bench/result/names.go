@@ -17,24 +17,24 @@ const (
 
 // Values of Metric.Name in an Acquire, Failover or Peers result.
 const (
-	// MedianName is the median of the cell's distribution. Its Metric.Samples are the medians of
-	// consecutive parts of the measurement.
+	// MedianName is the median of the cell's distribution. The measurement is also split into
+	// consecutive parts, and Metric.Samples has the median of each part.
 	MedianName = "p50"
 	// RequestsName is the number of requests that one uncontended acquire sends to the server.
 	RequestsName = "requests"
 	// BaselineRatioName is the median time of an acquire divided by the median time of one raw
 	// conditional write (compare-and-swap) to the same server.
 	BaselineRatioName = "acquire/CAS"
-	// ReferenceRatioName is, in a Peers result, the median of a lock divided by the median of the
-	// first lock. All other locks are compared with the first.
+	// ReferenceRatioName is, in a Peers result, a lock's median time divided by the first lock's
+	// median time.
 	ReferenceRatioName = "p50/reference"
 	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
 )
 
 // Values of Metric.Name in a Tune result, which has a cell for each lease setting. A setting is a
-// ttl and a renewal interval, and the advice is the setting that Tune recommends, with its figures.
-// An outage is a limited time in which a holder cannot reach the server.
+// ttl and a renewal interval. The advice is the text in which Tune recommends a setting and states
+// its figures. An outage is a limited time in which a holder cannot reach the server.
 const (
 	// FailsOverName is the failover time that the advice states: the slowest measured failover plus
 	// a safety margin.
@@ -47,8 +47,8 @@ const (
 	// SkewBreaksName is the least clock skew that broke the lock, so that one client took the lock
 	// while another still held it. The skew is the difference between the two clients' wall clocks.
 	SkewBreaksName = "skew that breaks"
-	// SkewToleratedName is the greatest difference between wall clocks that was tried. If no
-	// difference broke the lock, a cell has this metric instead of SkewBreaksName.
+	// SkewToleratedName is the greatest clock skew that was tried. If no skew broke the lock, a
+	// cell has this metric instead of SkewBreaksName.
 	SkewToleratedName = "skew tolerated"
 	// RequestRateName is the number of requests per hour that a holder and one waiter send for one
 	// lock.
