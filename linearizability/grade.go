@@ -1,9 +1,9 @@
 package linearizability
 
 // This file applies the rules and turns their symptoms into a verdict. A rule is first applied
-// strictly, as if the host had never stalled. For each symptom that it reports, the rule may then
-// be applied again under other assumptions. The function tolerate takes the stalls into account.
-// The function missingDeclaration assumes that the lock has declared a different contract.
+// strictly, as if the host had never stalled. If it reports a symptom, it may be applied again to
+// answer two questions. Could a stall explain the symptom (see tolerate)? Would another contract
+// allow the symptom (see missingDeclaration)?
 
 import (
 	"cmp"
@@ -23,8 +23,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// conclude completes v, whose properties already have the results for the lock's promises. It
-// applies the rules of the default invariants, and sets the overall verdict.
+// conclude applies the rules of the default invariants, and sets the overall verdict of v. The
+// caller has already checked the lock's promises, and has put the results in v.Properties.
 func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
 	doubt := "" // why a safety property of a probe is undecided, if one is
 	if t.IsProbe() {
@@ -33,8 +33,8 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 	if ctx.Err() == nil {
 		applyRules(ctx, v, t, rules)
 	}
-	// Make each result agree with its evidence. A violation is itself a checked case, and a
-	// property is OK only if at least one case could have violated it.
+	// Make each result agree with Checked, the number of cases in which the property could have
+	// failed. A violation is one such case. Without any case, a property must not count as OK.
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Verdict == verdict.Violation:
@@ -53,8 +53,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		v.Symptoms = nil
 		return
 	}
-	// verdictops.Conclude returns Unknown if no safety property had a chance to fail. A probe
-	// passes anyway, because it is one of many, and other probes test the safety properties.
+	// If no safety property had a chance to fail, the verdict is now Unknown, and v.Vacuous says
+	// so. Let a probe pass anyway, because it is one of many, and other probes test the safety
+	// properties.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
@@ -71,22 +72,22 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 const unexercised = "nothing happened that could have violated it"
 
 // adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
-// a symptom. If a stall may explain why the promise was broken, the symptom is marked Undecided. If
-// a safety property is Unknown for a reason other than a stall, adoptPromises returns the
-// property's name and that reason. Otherwise it returns "".
+// a symptom. The result is "", or else names a safety property that could not be decided and says
+// why.
 func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Informational:
 		case p.Verdict == verdict.Violation, p.Verdict == verdict.Unknown && strings.HasSuffix(p.Detail, butStalled):
+			// The promise was broken. If a stall may explain that, the symptom is marked Undecided.
 			v.Symptoms = append(v.Symptoms, asSymptom(p, t))
 		case p.Verdict == verdict.Unknown && p.Class != verdict.Safety:
 			// A probe is often too short to decide a property of the classes Notice and Liveness.
 			// Such a property must not make the probe's verdict Unknown.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			// The returned reason is enough for the caller to make the verdict Unknown. So the
-			// property is marked as informational, which leaves it out of the overall verdict.
+			// Return the doubt, for which the caller makes the probe's verdict Unknown. The
+			// property itself then need not count, so mark it as informational.
 			doubt = p.Name + ": " + p.Detail
 			p.Informational = true
 		}
@@ -133,10 +134,10 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
-		// Add the cases that the rule has checked to the property's evidence. Then mark the
-		// property OK, if this rule is what decides it. If the rule reported a symptom, the
-		// function show overrides that result below.
+		// Add the cases that the rule has checked to the property's evidence.
 		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
+		// Assume for now that the property holds. If the rule reported a symptom, the loop at the
+		// end of applyRules corrects the result.
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
@@ -202,17 +203,18 @@ func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 const butStalled = ", but the host or the server stalled"
 
 // checkPromise returns the result for the property with the given name, according to the lock's
-// promises. If the result is Violation or Unknown and the host stalled, the property is checked
-// again, with the stalls counted as time in which nobody ran. If a violation then disappears, the
-// result is Unknown. It is not OK, because the history cannot show whether the lock would have kept
-// its promise without the stall.
+// promises.
 func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdict.Property {
 	strict := promises.Check(t.Strictly(ctx), name)
 	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
 		return strict
 	}
+	// The property did not pass, and the host stalled. Check it again, with the stalls counted as
+	// time in which nobody ran.
 	tolerant := promises.Check(t.WithStalls().Tolerantly(ctx), name)
 	if strict.Verdict == verdict.Violation && tolerant.Verdict != verdict.Violation {
+		// A stall explains the violation. The result is still not OK, because the history cannot
+		// show whether the lock would have kept its promise without the stall.
 		strict.Verdict = verdict.Unknown
 		strict.Detail += butStalled
 		strict.Evidence = tolerant.Evidence
@@ -221,17 +223,14 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	return tolerant
 }
 
-// tolerate returns the symptom s of a probe, adjusted for stalls of the host and the server. It
-// applies the rule again, with the recorded stalls counted as time in which nobody ran. If the
-// symptom then disappears, tolerate marks it Undecided. If a stall that was not recorded could
-// explain the symptom, tolerate sets Timing, so that the symptom must recur before it is believed.
-//
-// The symptom is returned unchanged if it is a limitation, if it is already undecided, or if the
-// run is not a probe.
+// tolerate returns the symptom s, adjusted for stalls of the host and the server. Only the symptoms
+// of a probe are adjusted.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
 	}
+	// Apply the rule again, with the recorded stalls counted as time in which nobody ran. If the
+	// symptom disappears, a stall may have caused it.
 	remaining := apply(rule, t.Tolerantly(ctx))
 	i := slices.IndexFunc(remaining, func(o verdict.Symptom) bool { return alike(o, s) })
 	if i < 0 {
@@ -240,8 +239,10 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 		s.Detail += butStalled
 		return s
 	}
-	// The symptom remains in spite of the recorded stalls. See whether it would also remain if the
-	// host had stalled, unnoticed, for about one lease just before the symptom.
+	// The recorded stalls do not explain the symptom, but a stall may have gone unnoticed. So
+	// suppose that the host stalled for t.Period, about one ttl, just before the symptom. If the
+	// symptom then disappears, set Timing, which means that the symptom must recur before it is
+	// believed.
 	s = remaining[i]
 	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
 	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
@@ -252,15 +253,14 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 // would not report the violation s. Reports suggest this declaration to the user, because the lock
 // may be working as designed. The result is the zero Contract if there is no such declaration, or
 // if the subject is an application.
-//
-// Two declarations are tried. One says that the threads of a client share the lock. It is skipped
-// if the lock promises NoRetake, which means that a client is never granted a lock that it already
-// holds. The other declares the kind of lease that the lock's profile suggests.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
+	// Perhaps the threads of a client share the lock. They do not if the lock promises NoRetake,
+	// by which a client is never granted a lock that it already holds.
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
+	// Perhaps the lock has the kind of lease that its measured profile suggests.
 	if t.Contract.Lease == "" && t.IsProbe() {
 		candidates = append(candidates, history.Contract{Lease: limits.MeasuredLeaseKind(*t.Profile, t.TTL)})
 	}
@@ -279,8 +279,8 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 }
 
 // show updates the property p to reflect its symptom s. In a probe, the symptom always replaces the
-// property's result. The verdict of any other run lists no symptoms. There, the property's Detail
-// must also give the reason for a limitation, or the hint at a missing declaration.
+// property's result. Other runs list no symptoms, so p.Detail must also tell the user about a
+// limitation or a missing declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := verdictops.PropertyOf(s)
 	shown.Name = p.Name
@@ -289,9 +289,9 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
-		// Let the symptom replace the result. The promise FencedOnly admits that holders may
-		// overlap. Such overlaps are still reported, although they do not affect the overall
-		// verdict.
+		// Let the symptom replace the result. A lock that promises FencedOnly admits that its
+		// holders may overlap. Such an overlap is a limitation, and is shown without affecting the
+		// overall verdict.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
@@ -328,8 +328,8 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 // rank returns a number by which symptoms are sorted, the gravest first. Violations come first,
 // then undecided symptoms, then warnings, and then limitations.
 func rank(s verdict.Symptom) int {
-	// Within each of those groups, the kind shifts the rank by at most 1, so the offsets of 3 and 6
-	// below keep the groups apart.
+	// Within each group, the kind of symptom adds -1, 0 or 1. The groups are at least 3 apart, so
+	// they never mix.
 	rank := map[verdict.SymptomKind]int{
 		// A breach of mutual exclusion is the gravest symptom.
 		verdict.TwoHolders: -1,

@@ -26,8 +26,7 @@ const (
 	// the request at which the fault was aimed.
 	ProbeNotReached ProbeStatus = "not reached"
 	// ProbeNoTakeover means that a fault stopped the leader of an application, and that no standby
-	// took over. Nothing went wrong, but the takeover that the probe was meant to test did not
-	// happen.
+	// took over. The checker found nothing wrong, but the probe did not get to test a takeover.
 	ProbeNoTakeover ProbeStatus = "no takeover"
 	// ProbeUnknown means that the run allows no verdict, for example because the host stalled.
 	ProbeUnknown ProbeStatus = "unknown"
@@ -40,8 +39,8 @@ type Outcome struct {
 	Status ProbeStatus `json:"status"`
 	// Reason says why the status is ProbeNotReached or ProbeUnknown.
 	Reason string `json:"reason,omitempty"`
-	// Validity is how long the victim's first lease had left when it was granted, or 0 if the lease
-	// has no deadline.
+	// Validity is the time from the victim's first grant to the deadline of that lease, or 0 if the
+	// lease has no deadline.
 	Validity time.Duration `json:"validity_ns,omitempty"`
 	// ContenderLacksDeadline reports that the contender was granted a lease without a deadline.
 	ContenderLacksDeadline bool `json:"-"`

@@ -15,10 +15,12 @@ import (
 // A Player plays the probes of one subject on this host. It owns the servers and processes that
 // outlive a probe. Its methods other than Close must be safe for concurrent use.
 type Player interface {
-	// Play runs the probe s.Probe as a says, and returns the record of the run, which has not been
-	// checked yet. The record must have an Outcome and a Scenario, as one from Driver.Record does.
-	// If its Params have no profile, package explore adds that of the probe. With an error, the
-	// record has what happened until then, or is nil.
+	// Play runs the probe s.Probe under the conditions of the Assignment. It returns the result,
+	// which has not been checked yet. With an error, the result has what happened until then, or is
+	// nil.
+	//
+	// The result must have an Outcome and a Scenario, like a result of Driver.Record. Its Params
+	// may lack a profile, in which case package explore fills in the probe's profile.
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the lane that a probe needs.
 	Lane(script.Probe) Lane
@@ -27,9 +29,9 @@ type Player interface {
 	Workers(s scenario.Scenario, at executor.Placement) int
 	// Isolated reports whether every probe starts a real server and new processes of its own.
 	//
-	// Package explore starts only a few probes of an ordinary player at first, and more as those run
-	// smoothly. For an isolated player, it at once starts as many probes as Workers allows. An
-	// isolated player must therefore delay each probe itself while the host is busy.
+	// Normally package explore spares the host: it starts only a few probes at first, and more as
+	// those run smoothly. For an isolated player, it at once starts as many as Workers allows. The
+	// Play method of such a player must therefore wait while the host is busy.
 	Isolated() bool
 	// StopIdle stops the clients that earlier probes have left for reuse.
 	StopIdle()
@@ -61,16 +63,16 @@ type Assignment struct {
 	Placement executor.Placement
 	// Lane is the lane in which the probe runs.
 	Lane Lane
-	// Retries counts the earlier runs of the probe that decided nothing. Each retry halves the
+	// Retries counts the earlier runs of the probe that allowed no verdict. Each retry halves the
 	// number of probes that may run beside this one, because a busy host may have spoiled the
 	// earlier runs.
 	Retries int
-	// Samples is 0, unless the run is part of a measurement. It is then the number of runs in that
-	// measurement.
+	// Samples is 0, unless the purpose of the run is to measure the subject. Such runs are
+	// requested in sets, and Samples is then the number of runs in the set.
 	Samples int
-	// TriesSharing asks the player not to play the probe, but to try out whether the clients of
-	// different probes can share processes. Play then returns no result, and a nil error means that
-	// they can. A player gets such an assignment only if its own workload asks for it.
+	// TriesSharing turns the assignment into a question: can the clients of different probes share
+	// processes? Play then tries that out instead of playing the probe. It returns no result, and a
+	// nil error means yes. A player gets such an assignment only if its own workload asks for it.
 	TriesSharing bool
 }
 
@@ -78,17 +80,17 @@ type Assignment struct {
 // probes run side by side.
 type Lane int
 
-// The lanes. The probes of LongLane and of the lanes below it in this list are slow, so package
-// explore announces a finding without waiting for them.
+// The lanes. The probes of LongLane, ServerLane and AloneLane are slow, so package explore does not
+// wait for them before it shows a finding to the user.
 const (
 	// MainLane is for the probes that need nothing special.
 	MainLane Lane = iota
 	// ProcessLane is for the probes whose victim needs a process to itself.
 	ProcessLane
-	// LongLane is for the probes that last for many leases.
+	// LongLane is for the probes that last for many ttls.
 	LongLane
-	// ServerLane is for the probes that disturb their server, if the lane has a separate server for
-	// them. They run one at a time.
+	// ServerLane is for the probes that disturb their server, if the player has a second server for
+	// such probes. They run one at a time.
 	ServerLane
 	// AloneLane is for the probes that take all CPU time, or disturb the server that all probes
 	// share. No probe of another lane runs beside them.

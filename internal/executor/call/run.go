@@ -20,7 +20,7 @@ type Run struct {
 	fail func(error)
 	// resource is what holders read and write under the lock.
 	resource *resource
-	// health tracks whether a real server has been responding to all requests.
+	// health tracks since when a real server has responded to every request.
 	health serverHealth
 	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
 	// needs no mutex, because the simulator runs one goroutine at a time.
@@ -43,9 +43,9 @@ type OracleChecks struct {
 	Detail string
 }
 
-// NewRun returns a Run with an empty history. The argument now is a function that returns the true
-// time. The Run calls the argument fail if the subject turns out to be untestable, for example
-// because the subject's process has exited.
+// NewRun returns a Run with an empty history. The first callback, now, returns the true time. The
+// second, fail, is called if the subject turns out to be untestable, for example because the
+// subject's process has exited.
 func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Duration, fail func(error)) *Run {
 	r := &Run{scenario: s, subject: subject, promises: s.Promises(subject), fail: fail, recorder: &recorder{now: now}}
 	r.resource = &resource{rec: r.recorder, counters: map[string]counters{}}
@@ -59,12 +59,12 @@ func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Durat
 // Promises returns what the subject promises with the settings of the run.
 func (r *Run) Promises() history.Promises { return r.promises }
 
-// Note adds e to the history. If e.At is 0, the event gets the current time. Unless the run is a
-// probe, Note drops the events that matter only to the verdict of a probe (see history.Op.OfProbe).
-// The exception is OpFault, which is kept in every run.
+// Note adds e to the history. If e.At is 0, the event gets the current time. Outside a probe, Note
+// drops the events that only a probe needs.
 func (r *Run) Note(e history.Event) {
 	switch {
 	case e.Op.OfProbe() && e.Op != history.OpFault && !r.scenario.Kind.IsProbe():
+		// OfProbe includes OpFault, but every kind of run records its faults.
 	case e.At == 0:
 		r.add(e)
 	default:

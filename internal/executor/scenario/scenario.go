@@ -31,8 +31,8 @@ type Duration = history.Duration
 type Scenario struct {
 	// Schema identifies the format of the file. It must equal the constant Schema.
 	Schema string `json:"schema"`
-	// Kind says which workload plays the run, and is copied to the header of its history.
-	// WithDefaults makes it history.KindRandom, and package workload/registry chooses it for a probe.
+	// Kind says which workload plays the run, and is copied to the header of the run's history. The
+	// default is history.KindRandom. For a probe, package workload/registry sets Kind.
 	Kind history.Kind `json:"kind,omitzero"`
 	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
@@ -47,9 +47,9 @@ type Scenario struct {
 	Clients int `json:"clients"`
 	// Locks is the number of distinct locks that the clients use.
 	Locks int `json:"locks"`
-	// AskedFor has the numbers of clients and locks that the user asked for. For some seeds, Draw
-	// makes a large run (see crowds.go), and may then raise Clients and Locks. AskedFor is nil for
-	// all other runs.
+	// AskedFor has the numbers of clients and locks that the user asked for. It is nil unless Draw
+	// has made this a large run, as Draw does for some seeds (see crowds.go). In a large run,
+	// Clients and Locks may exceed what the user asked for.
 	AskedFor *Size `json:"asked_for,omitempty"`
 	// Processes is set if each client runs in a child process. That needs a real backend.
 	Processes bool `json:"processes,omitempty"`
@@ -65,9 +65,8 @@ type Scenario struct {
 	// MaxClockDriftPPM is the error in the rate of a client's clock that the lock must tolerate, in
 	// parts per million.
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
-	// Leases has the settings of each client, or is empty if all clients use TTL, RenewEvery,
-	// PollEvery and RequestTimeout. If Leases is not empty, those durations are upper bounds for
-	// the clients' settings.
+	// Leases, if not empty, gives each client its own values for TTL, RenewEvery, PollEvery and
+	// RequestTimeout. The four fields above are then only upper bounds for these values.
 	Leases []LeaseSettings `json:"leases,omitempty"`
 	// Readers makes half of the acquires ask for shared mode. A holder in shared mode reads the
 	// protected resource, but does not write it.
@@ -94,9 +93,8 @@ type Scenario struct {
 	// World selects how the simulated store and network behave. If it is nil, WithVariant draws it
 	// from the seed. It must be nil for a real backend.
 	World *Variant `json:"world,omitempty"`
-	// Probe is the probe that the run plays. If it is set, Kind must be a kind of probe, and
-	// Workload, Prologue and Plan are not used. Probe is nil in a random run, and in the template
-	// scenario from which the scenarios of a subject's probes are made.
+	// Probe is the probe that the run plays, or nil in a random run. If Probe is set, Kind must be
+	// a kind of probe, and Workload, Prologue and Plan are not used.
 	Probe *script.Probe `json:"probe,omitempty"`
 	// Application is set if the subject is an application: an unmodified executable that takes a
 	// lock by itself. Each client then runs one copy of the executable, and Probe must be set.
@@ -179,8 +177,8 @@ func (s Scenario) WithDefaults() Scenario {
 	return s
 }
 
-// WithLongHolds returns s with holds that last up to three times the ttl. A fault that outlasts a
-// lease is then likely to hit a client that is still using the lock. Call WithLongHolds after
+// WithLongHolds returns s with holds that last up to three times the ttl. When a fault makes a
+// lease expire, the holder is then likely to be still using the lock. Call WithLongHolds after
 // WithDefaults.
 func (s Scenario) WithLongHolds() Scenario {
 	s.Workload.HoldMax = 3 * s.TTL
@@ -253,9 +251,9 @@ func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
-// HasteAt returns the true time at which hasty clients (see [Impatient]) begin to take very short
-// turns. That time is two ttls before the faults end. It is no earlier because simulating so many
-// turns for a whole run would take too long.
+// HasteAt returns the true time at which clients with a behavior such as [Impatient] begin to take
+// very short turns. They begin only two ttls before the faults end, because a whole run of such
+// turns would take too long to simulate.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
 // Size is the number of clients and the number of locks in a run.

@@ -15,9 +15,11 @@ type Script struct {
 	// Title begins the title of a finding that the script shows without a fault. For example, "A
 	// long hold" begins "A long hold gives two holders". Title is empty for a generated script.
 	Title string
-	// Calls are the calls of a generated script. For a hand-written script, Calls is a short
-	// sequence that resembles the script. If some of those calls have already shown a bug in
-	// another probe, the hand-written script is skipped, because it would show the same bug again.
+	// Calls are the calls of a generated script.
+	//
+	// A hand-written script does not play its Calls. They are a short sequence that resembles the
+	// script, and serve to compare it with other probes. If a part of that sequence has already
+	// shown a bug, the script is skipped, because it would show the same bug again.
 	Calls Sequence
 }
 
@@ -28,8 +30,7 @@ const (
 	Once = "once"
 	// Waiter hands the lock to a waiting client, which shows how long a hand-off takes.
 	Waiter = "wait"
-	// Hold holds the lock for several times the length of a lease, which shows whether and how
-	// often the lease is renewed.
+	// Hold holds the lock for several ttls, which shows whether and how often the lease is renewed.
 	Hold = "hold"
 	// Crashed lets a holder crash, which shows how long a takeover takes.
 	Crashed = "expiry"

@@ -22,7 +22,7 @@ type Sim struct {
 	config Config
 	// log is the log of requests. It is nil if config.Log is LogNothing.
 	log *wire.Log
-	// fail cancels the context of the function main that was passed to Run. It is nil before Run.
+	// fail cancels the context that Run gives to its callback, main. It is nil before Run.
 	fail context.CancelCauseFunc
 	// facts collects, as the simulator reports them, the clients' writes and the changes that
 	// something other than a client made to records.
@@ -108,8 +108,8 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	// shorter intervals. Their length has no effect on the outcome of the run.
 	step := max(time.Millisecond, min(ctxCheckInterval, 100*s.TTL.D())/time.Duration(s.Clients))
 	for !returned {
-		// A sleeping task does not notice a context that is canceled from outside the simulation.
-		// Fail cancels the context of main in a simulated event, which wakes main.
+		// ctx is canceled from outside the simulation, which wakes no sleeping task. So pass the
+		// cancellation on through Fail, whose simulated event does wake main.
 		if ctx.Err() != nil {
 			w.Fail(context.Cause(ctx))
 		}
@@ -224,8 +224,8 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 	var arm func(until time.Duration)
 	arm = func(until time.Duration) {
 		if armed {
-			// The pending alarm is for an earlier time. When it fires, it sets itself for the
-			// current expiry.
+			// An alarm for an earlier time is pending. That alarm will call nextExpiry and set the
+			// next alarm, so none is needed now.
 			return
 		}
 		armed = true
@@ -237,9 +237,9 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 			}
 		})
 	}
-	// Let the first alarm fire immediately, so that the alarm calls nextExpiry. If the current task
-	// called nextExpiry, the task could be preempted and then paused before it had set the alarm.
-	// An expiry during the pause would then be noticed too late.
+	// Set the first alarm for now, and leave it to that alarm to look up the expiry. A task that
+	// looked it up here could be paused before it had set the alarm. An expiry during the pause
+	// would then be noticed too late.
 	arm(m.Local())
 	rt := m.Runtime()
 	lost := l.Lost()

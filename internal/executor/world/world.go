@@ -31,10 +31,11 @@ type World interface {
 	Fail(error)
 	// Now returns the current true time.
 	Now() time.Duration
-	// Inject starts the fault f now. If f is aimed at a request, the fault starts when that request
-	// is made. The fault lasts until the caller calls the returned function end. The callback fired
-	// is called when the fault takes effect, and must not block. If this world cannot inject f, the
-	// error wraps errors.ErrUnsupported.
+	// Inject starts the fault f, and returns a function that ends f. A fault that is aimed at a
+	// request first waits for that request. If this world cannot inject f, the error wraps
+	// errors.ErrUnsupported.
+	//
+	// When f takes effect, the world calls fired(), which must not block.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
 	// Requests returns the log of the clients' requests, or nil if they are not logged.
 	Requests() *wire.Log
@@ -70,7 +71,7 @@ type Config struct {
 	OnRequest func()
 	// Skewed lists the clients whose wall clock may be offset by a fault that is not in the
 	// scenario's plan. The world must know these clients in advance, because a program's wall clock
-	// can be set only if the program was started in a special way.
+	// can be offset only if the program was started with the library libfaketime.
 	Skewed []int
 }
 
@@ -116,14 +117,16 @@ type Machine interface {
 	// Access makes a round trip to the resource that the lock protects. f runs when the request
 	// arrives at the resource.
 	Access(ctx context.Context, f func()) error
-	// Watch arranges for the callback poll to be called whenever the lease l may have expired or
-	// been lost. Each such call is "a poll". The callback must record the state of the lease, and
-	// return false once that state can no longer change. The callback nextExpiry must return the
-	// local time at which the lease will expire, or false if no expiry lies ahead.
+	// Watch makes the world call poll() whenever the lease l may have expired or been lost. Each
+	// such call is "a poll". It must record the state of the lease, and return false once that
+	// state can no longer change.
+	//
+	// nextExpiry() must return the local time at which the lease will expire, or false if no expiry
+	// lies ahead.
 	Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
 	// ReachedAt returns the true time, rounded down, at which the client's clock first showed the
-	// given local time. The argument now is the current true time. The result ok is false if the
-	// clock has not reached the local time yet.
+	// given local time. It returns false if the clock has not got that far yet. The second argument
+	// is the current true time.
 	ReachedAt(local, now time.Duration) (at time.Duration, ok bool)
 	// TrueAt converts a past reading of the client's clock, such as a timestamp that a program has
 	// reported, to true time.
@@ -133,9 +136,9 @@ type Machine interface {
 	// before the change and of the poll after it. The result is the latest true time at which the
 	// lease was certainly unchanged.
 	CertainUntil(last, now time.Duration) time.Duration
-	// Crash ends the machine, and starts the client again after downtime. The crash may take effect
-	// only after Crash has returned. The caller must therefore block afterwards, so that it does
-	// not act for a client that should be dead.
+	// Crash ends the machine, and starts the client again after the given downtime. The machine may
+	// still be running when Crash returns. The caller must therefore block afterwards, so that it
+	// does not act for a client that should be dead.
 	Crash(downtime time.Duration)
 }
 
@@ -169,9 +172,9 @@ type Facts struct {
 	Writes []sim.Write
 	// Tampered lists the changes to records that were made by something other than a client.
 	Tampered []sim.Tamper
-	// AmbiguousWrites has the true times of the conditional writes that may have replaced a version
-	// of a record that the writer never saw. That can happen after the store has lost a write and
-	// reused its revision; see sim.World.AmbiguousWrites.
+	// AmbiguousWrites has the true times of the conditional writes that matched an ambiguous
+	// revision. A store that has lost a write may give that write's revision to another version of
+	// the record. A writer that saw only the lost version can then overwrite the other one.
 	AmbiguousWrites []time.Duration
 
 	// Only the live world sets the following fields.
@@ -187,7 +190,7 @@ type Facts struct {
 	// Stray is a line on a program's standard output that was not a message of the subject
 	// protocol, or "" if there was no such line.
 	Stray string
-	// Earlier names the probes that the process of client 0 served before the current probe. State
+	// Earlier names the probes that ran in the process of client 0 before the current probe. State
 	// that those probes left in the process may explain a finding.
 	Earlier []string
 }

@@ -62,13 +62,12 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// reject marks the result as failed because no setting can be advised. The argument answer gives
-// the reason, and reject returns it. If the host was overloaded, the host may be to blame instead
-// of the lock. The result is then marked only as incomplete, and the returned answer begins by
-// saying so.
+// reject marks the result as failed because no setting can be advised. It takes the answer that
+// says why, and returns the answer to show.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
+		// The host may be to blame instead of the lock, so do not fail the result.
 		t.Incomplete = true
 		return "Unknown, because the host was overloaded. " + answer
 	}
@@ -91,8 +90,8 @@ func describeNeeds(n result.Needs) string {
 
 // describe returns sentences that state the setting and its figures, such as "ttl 9s, renew every
 // 3s: fails over within 10s ...". The text begins in the middle of a sentence, so the caller must
-// put words such as "Use " before it. The argument evidence is a phrase that is inserted at the end
-// of the first sentence.
+// put words such as "Use " before it. The argument is appended to the first sentence, and may be
+// empty or a phrase such as ", confirmed by a final trial".
 func (s *setting) describe(evidence string) string {
 	text := "ttl " + s.ttl.String()
 	// If the setting has uses, leave the renewal interval out, because each use has its own
@@ -103,8 +102,8 @@ func (s *setting) describe(evidence string) string {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
-	// The function either lists the kinds of outage whose search satisfies f, as in "hold,
-	// partition or pause". A search has the outcomes of all outages of one kind; see setting.go.
+	// either(f) returns a phrase such as "hold, partition or pause". The phrase names each kind of
+	// outage whose measurements (see the type search) satisfy f.
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
@@ -193,10 +192,7 @@ func (t *tuner) addSetting(s *setting) {
 	t.noteLimits(s)
 }
 
-// noteLimits adds notes to the result about what the cell of s does not show. There is a note if a
-// use survives only shorter outages than the lock itself, if a fault could not be injected, or if a
-// history could not be checked. Another note says that the lock did not follow the renewal
-// interval.
+// noteLimits adds notes to the result about what the cell of s does not show.
 func (t *tuner) noteLimits(s *setting) {
 	tallies := []*tally{&s.skew.tally, &s.failovers, &s.undisturbed}
 	skipped := []error{s.skew.skipped}
@@ -204,6 +200,8 @@ func (t *tuner) noteLimits(s *setting) {
 		tallies = append(tallies, &s.outages[i].tally)
 		skipped = append(skipped, s.outages[i].skipped)
 	}
+	// The cell has the figures of the lock itself. A Use, such as an election, may give up sooner
+	// in an outage.
 	if s == t.marked && s.reserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
 		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))
@@ -219,6 +217,7 @@ func (t *tuner) noteLimits(s *setting) {
 			t.Notef("Mutual exclusion could not be checked: %s.", x.unchecked)
 		}
 	}
+	// The lock may have ignored the renewal interval that it was asked to use.
 	if s == t.measured.best(t.Needs) && s.renews && s.actualRenew() != s.renew {
 		t.Notef("With ttl %s the holder sent requests every %s, not every %s as it was asked to.",
 			s.ttl, duration(s.renewedEvery), duration(s.renew))

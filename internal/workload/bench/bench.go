@@ -26,8 +26,8 @@ import (
 // failover takes about one ttl. Two seconds is the shortest lease that etcd grants.
 const DefaultTTL = 2 * time.Second
 
-// DefaultSamples is the default number of samples in a cell. It is a round number above 368, which
-// is the fewest samples that give a p99; see [result.Distribution].
+// DefaultSamples is the default number of samples in a cell. It is enough for a 99th percentile,
+// which [result.Distribution] reports only from 368 samples on.
 const DefaultSamples = 400
 
 // A Target is the lock to measure, with its backend and its lease settings.
@@ -131,10 +131,8 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 	})
 }
 
-// finish stops the server and returns the completed result. The argument answer is the sentence
-// that sums up the measurements. err is the error that ended the measurements early, or nil. After
-// an error the result is marked as incomplete. If ctx has ended, err is dropped, because the user
-// has asked to stop.
+// finish stops the server, and returns the completed result with the given answer. err is the error
+// that ended the measurements early, or nil. After an error the result is marked as incomplete.
 func (b *benchmark) finish(ctx context.Context, err error, answer string) (*result.Result, error) {
 	b.Answer = answer
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {
@@ -150,6 +148,7 @@ func (b *benchmark) finish(ctx context.Context, err error, answer string) (*resu
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
+		// The user has asked to stop, which is not an error.
 		b.Answer = "Interrupted; the result is partial. " + b.Answer
 		b.Incomplete = true
 		err = nil
@@ -171,8 +170,8 @@ type session struct {
 	// clients is the number of clients.
 	clients int
 	// blind reports that a holder cannot know when its lease ends, because the lease is not renewed
-	// and has no deadline. The method session.renews sets blind, and benchmark.run then adds a note
-	// to the result.
+	// and has no deadline. The field is set in session.renews. If it is set, benchmark.run adds a
+	// note to the result.
 	blind bool
 }
 
@@ -213,8 +212,8 @@ func (s *session) cycle(client int, lock string, limit time.Duration) (executor.
 }
 
 // cycleTime returns the median time that it takes to acquire and release a new lock. It measures n
-// such cycles, alternating between clients 0 and 1. The time is at least a microsecond, because
-// callers divide by it.
+// such cycles, alternating between clients 0 and 1. It rounds the median up to a microsecond if it
+// is less, because callers divide by it.
 func (s *session) cycleTime(n int) (time.Duration, error) {
 	var took []time.Duration
 	for i := range n {

@@ -57,12 +57,12 @@ type setting struct {
 	skew search
 	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// silent reports that the holder sent at most one request while countRequests watched it. If
-	// the lock seems to renew its leases, countRequests watches for twice the ttl. Silence for that
-	// long suggests that the real lease is much longer than the ttl; see series.checkTTL.
+	// silent reports that the holder sent at most one request while countRequests watched it. A
+	// holder that keeps its lock beyond the ttl without requests probably has a much longer lease
+	// than it was asked to use; see series.checkTTL.
 	silent bool
-	// The tally undisturbed records whether mutual exclusion held in the trials that inject no
-	// fault. It also records for how long the host stalled during all rounds.
+	// undisturbed is the tally of the trials that inject no fault, and records whether mutual
+	// exclusion held in them. The host's stalls during all rounds are added to this tally too.
 	undisturbed tally
 }
 
@@ -78,8 +78,8 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses. A reserve is
-// how much sooner a use gives up during an outage than the lock itself does.
+// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses. The outage
+// that a Use survives is shorter, by its Reserve, than the outage that the lock itself survives.
 func (s *setting) reserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
@@ -127,8 +127,7 @@ type search struct {
 	tally
 }
 
-// passed returns the greatest size that did no harm. It ignores sizes of s.failed or more, because
-// such a size can have been harmless only by luck. It returns 0 if the least size that was tried
+// passed returns the greatest size that did no harm. It returns 0 if the least size that was tried
 // did harm, and -1 if no size was tried.
 func (s *search) passed() time.Duration {
 	greatest := time.Duration(-1)
@@ -136,6 +135,7 @@ func (s *search) passed() time.Duration {
 		greatest = 0
 	}
 	for _, size := range s.passes {
+		// A size of s.failed or more can have been harmless only by luck.
 		if s.failed == 0 || size < s.failed {
 			greatest = max(greatest, size)
 		}
@@ -144,17 +144,16 @@ func (s *search) passed() time.Duration {
 }
 
 // next returns n sizes to try next. They evenly divide the range from the greatest harmless size to
-// the least harmful size. If no size has done harm yet, the range ends at the argument limit.
+// the least harmful size. If no size has done harm yet, the range ends at the given limit.
 //
-// The argument need is the size that the user requires the lock to tolerate, or 0. If need lies
-// within the range, it replaces the nearest of the n sizes, so that the requirement is tested
-// directly.
+// The last argument is the size that the user requires the lock to tolerate, or 0.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
 	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
 	step := (high - low) / time.Duration(n+1)
 	for i := range n {
 		sizes = append(sizes, (low + step*time.Duration(i+1)).Round(time.Millisecond))
 	}
+	// Test the required size directly, in place of the size that is nearest to it.
 	if low < need && need < high {
 		nearest := int((need - low + step/2) / step)
 		sizes[min(max(nearest, 1), n)-1] = need
@@ -164,17 +163,17 @@ func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) 
 
 // A trial is one experiment in a round; see session.runRound.
 type trial struct {
-	// tally records whether mutual exclusion held in the batch that the function run returns. It
-	// may be nil if that function returns no batch.
+	// tally records whether mutual exclusion held in the trial's batch. It may be nil for a trial
+	// that returns no batch.
 	tally *tally
 	// run performs the experiment. If it returns a batch, the caller must end the batch, even after
 	// an error.
 	run func() (*batch, error)
 }
 
-// trial returns a trial that tests one size of the fault. The function try must inject a fault of
-// that size. The trial calls try, and records in s whether the fault was harmless. If the fault is
-// not supported, the trial sets s.skipped and returns no error.
+// trial returns a trial that calls try(), and records in s whether a fault of the given size was
+// harmless. try() must inject that fault. If the fault is not supported, the trial sets s.skipped
+// and returns no error.
 func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, err error)) trial {
 	return trial{&s.tally, func() (*batch, error) {
 		b, harmless, err := try()
@@ -224,24 +223,24 @@ const (
 	// searchRounds is the number of rounds that try outages. Each round narrows the range to a
 	// third, so three rounds find the longest survivable outage to within a 27th of the ttl.
 	searchRounds = 3
-	// survivalLocks is the number of locks that a holder has during an outage. To survive, the
-	// holder must keep all of them. The outage begins just before one lock would be renewed, which
-	// is normally the worst moment. The other locks are hit at other points between their renewals,
-	// in case the library's retry delays make one of those points worse.
+	// survivalLocks is the number of locks that a holder has during an outage, all of which it must
+	// keep. With several locks, one outage hits each lock at a different point between its
+	// renewals. Just before a renewal is normally the worst point, but a library's retry delays can
+	// make another point worse.
 	survivalLocks = 4
 	// maxSkewTTLs is the greatest clock skew that is tried, in multiples of the ttl. It is ample,
 	// because a lock that trusts wall clocks breaks at a skew of less than twice the ttl.
 	maxSkewTTLs = 4
-	// skewRounds is the number of rounds if the lock breaks under the greatest skew. Each round
-	// after the first halves the range. The least harmful skew is then known to within an eighth of
-	// the ttl.
+	// skewRounds is the number of rounds that search for the least harmful skew. The first tries
+	// the greatest skew. If the lock breaks, each further round halves the range, down to an eighth
+	// of the ttl.
 	skewRounds = 6
 )
 
-// prepare finds out three things that the trials depend on, and stores them in the setting: how
-// many locks the server can handle, whether clock skew can be injected, and whether the lock renews
-// its leases. The argument known is another setting that has been measured for the same lock, or
-// nil. If known is not nil, prepare skips the tests whose outcome does not depend on the setting.
+// prepare finds out three things that the trials depend on, and stores them in the first setting:
+// how many locks the server can handle, whether clock skew can be injected, and whether the lock
+// renews its leases. The second setting is one that has already been measured for this lock, or
+// nil.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
@@ -252,6 +251,7 @@ func (s *session) prepare(set, known *setting) error {
 	set.parallel = max(parallel/2, minParallel)
 	set.skew.skipped = s.supported(clockSkew(s.TTL)...)
 	if known != nil {
+		// The remaining tests do not depend on the setting, so they need not be repeated.
 		set.renews = known.renews
 		return nil
 	}
@@ -264,7 +264,7 @@ func (s *session) prepare(set, known *setting) error {
 	return err
 }
 
-// searchTrials returns the trials of the given round, which counts from 0. The argument need is the
+// searchTrials returns the trials of the given round, which counts from 0. The last argument is the
 // length of outage that the user requires a holder to survive, or 0; see search.next.
 func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
@@ -292,15 +292,14 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	return trials
 }
 
-// outageTrials returns the trials that inject outages. For each kind of outage, it calls the
-// function lengths with that kind's search, and makes a trial for each length that is returned. The
-// function must return at most searchWidth lengths, because each kind has only that many holders.
-// There are no trials for a lock that is not renewed, or for a kind of outage that cannot be
-// injected.
+// outageTrials returns the trials that inject outages. For each kind of outage, the callback is
+// given that kind's search, and returns the lengths to try. It must return at most searchWidth
+// lengths, because each kind has only that many holders.
 func (s *session) outageTrials(set *setting, lengths func(*search) []time.Duration) (trials []trial) {
 	for i, o := range outages {
 		x := &set.outages[i]
 		if !set.renews || x.skipped != nil {
+			// The lock has no renewals for an outage to disturb, or this kind cannot be injected.
 			continue
 		}
 		for j, d := range lengths(x) {
@@ -361,7 +360,7 @@ func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batc
 		return b, false, err
 	}
 	// The holder may appear to have its locks and yet have stopped renewing, for example after a
-	// renewal that the outage held back. So wait for a whole lease before deciding.
+	// renewal that the outage held back. So wait until such a lease would have expired.
 	survived = !s.Until(s.leaseSpan(), b.taken) && b.keepsAll()
 	b.harmed = !survived
 	return b, survived, s.Err()
@@ -391,13 +390,10 @@ func (s *session) cutOff() (*batch, error) {
 }
 
 // powerLoss imitates a holder whose machine loses power just after a renewal. The holder has n
-// locks, and the failover time of each lock is added to t. This is the slowest kind of failover,
-// because nothing closes the holder's connections and the whole lease is still to run.
+// locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
+// because nothing closes the holder's connections and a whole ttl is still to run.
 //
-// The argument renews says whether the lock renews its leases. If so, powerLoss waits until every
-// lock has been renewed, and then counts the holder's requests. It assumes that the nth request
-// completes a renewal, and fails the holder when the server has applied that request. The caller
-// must end the batch.
+// The first argument says whether the lock renews its leases. The caller must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
@@ -406,6 +402,7 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	heal := func() error { return nil }
 	began := time.Duration(0)
 	if renews {
+		// Wait until every lock has been renewed.
 		b.settle()
 	}
 	kept := b.kept()
@@ -414,6 +411,8 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	case s.canInject(fault.Partition) != nil:
 		// Partitions are not available, so a plain crash has to do.
 	case renews:
+		// Assume that the nth request from now completes a renewal, and cut the holder off once the
+		// server has applied that request.
 		heal, began, err = b.beginAtRequest(fault.Partition, fault.Trigger{Moment: fault.Applied, Nth: nth})
 	default:
 		heal, err = s.Inject(fault.Fault{Effect: fault.Partition, Target: failoverHolder}, nil)
@@ -432,8 +431,8 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 }
 
 // skewTrial reports whether a holder keeps its lock while the waiter's wall clock is ahead of the
-// holder's by d. Ending a batch checks the history for overlaps, and skewTrial needs the outcome of
-// that check. So it ends the batch itself, and always returns a nil batch.
+// holder's by d. The batch that it returns is always nil. skewTrial ends the batch itself, because
+// only then is the history checked for overlaps.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
 	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
 	if err != nil {
@@ -441,16 +440,16 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 	}
 	defer end()
 	b, err := s.newBatch(skewHolder, skewWaiter, 1, s.callLimit())
-	// Watch the holder for longer than a lease. If the lease is not renewed, stop watching shortly
+	// Watch the holder for longer than the ttl. If the lease is not renewed, stop watching shortly
 	// before the lease ends.
 	hold := s.leaseSpan()
 	if !set.renews {
 		hold = s.TTL * 9 / 10
 	}
-	// The skew can do harm in two ways: the history shows an overlap, or the waiter takes a lock
-	// whose lease is still valid. The second can happen without the first. Some holders check with
-	// the server whenever they are asked about their lease, and so never claim a lock that they
-	// have lost.
+	// The skew has done harm if the history shows an overlap, or if the waiter took the lock while
+	// the holder's lease was valid. Looking for overlaps is not enough. Some holders check with the
+	// server whenever they are asked about their lease, and so never claim a lock that they have
+	// lost.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)
@@ -487,13 +486,11 @@ func (s *session) countRequests(set *setting) error {
 }
 
 // requestRate returns the number of requests per hour of a client that sent the given requests
-// within the duration span. It also returns the period with which the requests recur, or 0 if there
-// are too few to tell.
+// within the given span of time. It also returns the period with which the requests recur, or 0 if
+// there are too few to tell.
 //
-// Requests come in bursts, such as the read and the write of one renewal. A request begins a new
-// burst if more than the duration gap has passed since the previous reply. The rate is measured
-// from the start of one burst to the start of a later burst. That interval is a whole number of
-// periods, whereas span usually is not.
+// Requests come in bursts, such as the read and the write of one renewal. Two bursts are separated
+// by a silence that is longer than the given gap.
 func requestRate(requests []wire.Request, span, gap time.Duration) (perHour float64, period time.Duration) {
 	// starts has the index of the first request of each burst.
 	var starts []int
@@ -505,7 +502,8 @@ func requestRate(requests []wire.Request, span, gap time.Duration) (perHour floa
 	if len(starts) < 3 {
 		return float64(len(requests)) / span.Hours(), 0
 	}
-	// Skip the first burst, because the span may have begun in the middle of it.
+	// Measure from the start of one burst to the start of another, which is a whole number of
+	// periods. Skip the first burst, because the span may have begun in the middle of it.
 	first, last := starts[1], starts[len(starts)-1]
 	between := requests[last].Sent - requests[first].Sent
 	return float64(last-first) / between.Hours(), between / time.Duration(len(starts)-2)

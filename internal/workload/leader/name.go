@@ -18,16 +18,16 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// These values of workload.Trigger occur only in an application with a leader. Such a trigger is the
-// kind of fault that a mechanism blames.
+// A workload.Trigger is the kind of fault that a mechanism blames, and is unrelated to
+// fault.Trigger. The following values occur only in an application with a leader.
 const (
-	// The trigger "paused" means that a replica was paused. It is kept apart from workload.LateCall,
-	// which also covers delayed requests. A replica that works for too long after a pause may well
-	// stop in time if only its requests are delayed.
+	// The trigger "paused" means that a replica was paused. workload.LateCall would lump a pause
+	// together with delayed requests, but the two can show different bugs. A replica may stop work
+	// in time when its requests are delayed, and yet work for too long after a pause.
 	paused workload.Trigger = "paused"
 	// The trigger "orphaned" means that only the main process of a replica was killed, and its
-	// children live on. It is kept apart from workload.InterruptedCall, which covers a crash. A user
-	// may accept such a finding, because a container kills the children too.
+	// children live on. workload.InterruptedCall would lump that together with a crash. But a user
+	// whose container also kills the children may want to accept just this finding in a baseline.
 	orphaned workload.Trigger = "orphaned"
 )
 
@@ -38,8 +38,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		return m
 	}
 	p := *r.Scenario.Probe
-	// If no standby took over when the crash of the leader was measured, then no particular fault is
-	// to blame when nobody works.
+	// While the profile was measured, the leader was crashed once. If no standby took over even
+	// then, the fault of this probe is not the reason why nobody works.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
@@ -60,12 +60,13 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return m
 }
 
-// Grouping says when the report lists a bug under a simpler finding: when both are blamed on the same
-// step. A finding with the trigger "orphaned" is an exception. Its advice is that the finding may be
-// accepted, so a bug that is blamed on another kind of fault is not listed under it.
+// Grouping shortens the report. If two probes show the same symptom and blame the same step, the
+// failure of one is listed under the finding of the other, simpler probe.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
+			// The user may accept an "orphaned" finding. It must not hide a failure that is blamed
+			// on another kind of fault.
 			return m.Trigger == orphaned
 		}
 		return m.SameCall(simpler)

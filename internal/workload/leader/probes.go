@@ -35,10 +35,9 @@ const (
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
 // Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
-// Standby and replica.Server. They cover every effect that can be injected with a real server, in
-// each of these steps and with each trigger that suits the effect. The argument work is the field
-// Work of the application's profile, and lease is the length of its lease. Probes with simpler faults
-// come first.
+// Standby and replica.Server. They cover every effect that can be injected with a real server.
+// Probes with simpler faults come first. The arguments are the field Work of the application's
+// profile, and the length of the application's lease.
 func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	// These three effects go first, because their findings are the easiest to understand.
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
@@ -48,8 +47,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case live.Lacks(nil).Check(f) != nil:
-			// Only the simulator can inject this fault. The empty live.Lacks stands for a real
-			// backend with every facility, such as a proxy and a server that can be restarted.
+			// Only the simulator can inject this fault. Lacks(nil) describes a live run that lacks
+			// nothing, not even a proxy or a server that can be restarted.
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)
@@ -107,14 +106,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	return probes
 }
 
-// StartProbes returns the probes of the step Starting. The argument has a trigger for each of the
-// lock's requests that a replica sends when it starts.
-//
-// In one probe, the victim is cut off from the server from the beginning. Each of the requests then
-// gets three probes: the request is delayed while the contender tries to take the lock, the
-// connection is reset before the reply, or the victim crashes once the request has been applied. If
-// the application is a job, a fourth probe delays the request until the contender has done the whole
-// job and exited.
+// StartProbes returns the probes of the step Starting. The first argument has a trigger for each of
+// the lock's requests that a replica sends when it starts. The second says whether the application
+// is a job.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
@@ -122,13 +116,18 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 			Script: replica.InTurn, Point: script.Point{Step: Starting, Index: index}, Fault: f, Reaction: r,
 		})
 	}
+	// Cut the victim off from the server from the beginning.
 	add(0, fault.Partition, fault.Trigger{}, script.Stays)
 	for i, t := range requests {
+		// Delay the request while the contender tries to take the lock.
 		add(i+1, fault.DelayRequest, t, script.CutsIn)
 		if job {
+			// Delay the request until the contender has done the whole job and exited.
 			add(i+1, fault.DelayRequest, t, script.CutsInAndLeaves)
 		}
+		// Reset the connection before the reply arrives.
 		add(i+1, fault.ResetReply, t, script.Stays)
+		// Crash the victim once the server has applied the request.
 		t.Moment = fault.Applied
 		add(i+1, fault.Crash, t, script.Stays)
 	}
@@ -148,12 +147,12 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 	return probes
 }
 
-// aimsAtTakeover reports whether the fault of p kills the leader or keeps it from renewing its lock,
-// so that a standby is expected to take over. A fault that hits only requests other than the lock's
-// does neither.
+// aimsAtTakeover reports whether the fault of p kills the leader or keeps it from renewing its
+// lock, so that a standby is expected to take over.
 func aimsAtTakeover(p script.Probe) bool {
 	info := faulttable.Describe(p.Fault.Effect)
 	stops := info.Blocks || info.Impact == faulttable.Kills
+	// A fault that hits only the requests of the work lets the renewals through.
 	sparesLock := info.OnMessage() && p.Fault.Class == fault.WorkRequests
 	return p.Point.Step == Leader && stops && !sparesLock
 }

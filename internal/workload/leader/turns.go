@@ -24,10 +24,11 @@ var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so 
 	"as in --task '^begin (\\S+)'")
 
 // takesTurns reports whether the history shows replicas that take turns. The work must have passed
-// from one replica to another at least twice, and never while the previous replica was still working.
-// Only the events before the first fault or exit count, because either is a good reason for a change
-// of leader.
+// from one replica to another at least twice, and never while the previous replica was still
+// working.
 func takesTurns(h history.Events, requests []wire.Request) bool {
+	// Ignore everything from the first fault or exit on, because the leader may then rightly
+	// change.
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault || e.Op == history.OpExit }); i >= 0 {
 		h = h[:i]
 	}
@@ -60,33 +61,36 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 			// its turn was over.
 			return false
 		case kindOfWork(units[1]) != opening:
-			// A piece of work has different units, such as "begin" and "end". If the new replica's
-			// turn starts with "end", for example, that replica began the piece earlier. The previous
-			// replica has then worked in the middle of that piece, which is an overlap.
+			// The first two units differ, so each piece of work has several kinds of unit, such as
+			// "begin" and "end". Suppose that the new replica's turn starts with "end". That
+			// replica began its piece earlier, and the previous replica has worked in the middle of
+			// it.
 			return kindOfWork(unit) != opening
 		}
-		// All units are alike. If the previous replica has given way, it has skipped a unit. If its
-		// next unit comes at about the usual pace, it never stopped working.
+		// All units are of one kind, so judge by the previous replica's pace. If it left this unit
+		// to the new replica, its own next unit comes late. If its next unit comes about as soon as
+		// usual, it never stopped working.
 		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
 		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
 	return !slices.ContainsFunc(turns, intrudes)
 }
 
-// fillsIn reports whether the victim skipped some units of work, and another replica worked only in
-// the gap. Only a gap that is too short for a takeover counts. Filling such a gap is another sign of
-// replicas that take turns. One replica may win every task, so that takesTurns sees nothing, until a
-// fault delays that replica. The checker would then take the other replica's work for an overlap.
+// fillsIn reports whether another replica worked only in short gaps in the victim's work, doing the
+// units that the victim skipped. A gap is short if it leaves no time for a takeover.
+//
+// Filling in is a sign of replicas that take turns, and one that takesTurns can miss. Without a
+// fault, the victim may win every task. Another replica then gets a task only when a fault delays
+// the victim, and the checker would take that work for an overlap.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	// A real leader works several times in a lease, so an application that works that often is taken
+	// A real leader works several times per ttl, so an application that works that often is taken
 	// to have a leader.
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
-	// Look at each gap between two consecutive units of one replica in which another replica has
-	// worked. Gaps that are long enough for a takeover are not visited, because WorkIntervals starts
-	// a new interval after each of them.
+	// Look for work by other replicas between two consecutive units of one replica. Every gap
+	// within an interval is short, because WorkIntervals starts a new interval after a long gap.
 	for _, w := range limits.WorkIntervals(&p, h) {
 		for i := 1; i < len(w.Units); i++ {
 			from, to := w.Units[i-1], w.Units[i]

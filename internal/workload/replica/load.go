@@ -21,15 +21,14 @@ func (g *Group) runLoad(ctx context.Context, env *environment) {
 	}
 }
 
-// throttle waits until the command p exits. Meanwhile it suspends p whenever the load must wait, and
-// resumes p afterwards. The command is suspended rather than killed because it may number its tasks
-// with a counter, and would repeat IDs after a restart.
-//
-// A command is never suspended in its first second. If the load exits sooner than that, runLoad
-// delays its next start instead.
+// throttle waits until the command p exits. Meanwhile it suspends p whenever the load must wait,
+// and resumes p afterwards. The command is suspended rather than killed because it may number its
+// tasks with a counter, and would repeat IDs after a restart.
 func (g *Group) throttle(p *live.Process) {
 	// pollInterval is the time between two tests of whether the load must wait.
 	const pollInterval = 50 * time.Millisecond
+	// Leave the command alone for its first second. A command that exits so soon need not be
+	// suspended, because runLoad does not start it again while the load must wait.
 	for delay := time.Second; ; delay = pollInterval {
 		select {
 		case <-p.Done():

@@ -1,11 +1,14 @@
 // Package tasks probes an application such as the workers of a queue or a scheduler. All of its
 // replicas work, and each task must run once.
 //
-// The patterns --task and --done match the line of output or the request with which a task begins and
-// ends, and capture the task's ID. The claim is the requests with which a replica takes a task, and
-// the acknowledgment is the requests with which it reports that the task is done. A task run
-// (worklog.TaskRun) is one attempt at a task, whereas a run is one execution of a probe. The victim
-// is the replica that the fault hits, and may be any of the three.
+// The user gives two patterns, which capture a task's ID from a line of output or a request: --task
+// matches when a task begins, and --done when it ends. Some further terms:
+//
+//   - A claim consists of the requests with which a replica takes a task.
+//   - An acknowledgment consists of the requests with which a replica reports that a task is done.
+//   - A task run (worklog.TaskRun) is one attempt at a task. "Run" alone means one execution of a
+//     probe.
+//   - The victim is the replica that the fault hits. It may be any of a probe's three replicas.
 //
 // Package replica runs the copies of the application, and restarts each copy when it exits. It also
 // runs the load, which is the user's --load command that submits tasks. The checker (package

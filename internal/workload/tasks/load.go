@@ -33,10 +33,9 @@ type load struct {
 	paused bool
 }
 
-// The method "ignored" looks for lines of the load that l.submits does not match, although they have
-// a digit and so might name a task. It returns the last such line. The report shows the line, to warn
-// that tasks in such lines are not tracked. The result is "" if there is no such line. l.submits must
-// not be nil.
+// The method "ignored" returns the last line of the load that might name a task but is not tracked,
+// or "" if there is none. Such a line has a digit, and does not match l.submits, which must not be
+// nil. The report shows the line as a warning to the user.
 func (l *load) ignored() string {
 	for _, line := range slices.Backward(l.printed) {
 		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
@@ -56,10 +55,11 @@ func (g *group) loadMustWait() bool {
 	// The replicas are behind if this many submitted tasks have not begun.
 	const maxWaiting = 10
 	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
-	// load resumes after a period of this length in which no task was submitted and none began.
+	// load resumes once no task has been submitted or has begun for this long.
 	const quiet = 2 * time.Second
 	return g.tasksShow(func(l *worklog.TaskLog) bool {
-		// With the zero profile, Unfinished returns only the tasks that have not begun.
+		// An empty profile says that the ends of tasks are not visible. Unfinished then returns
+		// only the tasks that have not begun.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
 		return g.load.paused || behind && g.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet

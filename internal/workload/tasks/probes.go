@@ -30,27 +30,28 @@ const (
 	Ack = "ack"
 )
 
-// In the reaction named resets, a partition begins with a reset of all the victim's connections. The
-// victim's new connections are accepted, get no answer, and are later reset too. A client sees the
-// same behind a load balancer that has lost its servers.
+// In the reaction named resets, a partition begins with a reset of all the victim's connections.
+// The victim's new connections are accepted, get no answer, and are later reset too. This imitates
+// a load balancer that has lost its servers.
 const resets script.Reaction = "resets"
 
-// taskEffects has the effects that are probed at a replica in each step, the simplest first. Each
-// probe is costly, because it starts three new processes, so of several effects that look alike to a
-// replica only one is listed. In the step Claim, every fault waits for the server's reply, because
-// only the reply shows whether a request has claimed a task or found none.
+// taskEffects has the effects that are probed at a replica in each step, the simplest first. If
+// several effects look alike to a replica, only one is listed, because each probe starts three new
+// processes and so is costly.
 var taskEffects = map[string][]fault.Effect{
 	Work: {
 		fault.Crash, fault.Terminate, fault.KillMain, fault.Pause,
 		fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply,
 	},
-	Idle:  {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
+	Idle: {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
+	// Every fault of a claim waits for the server's reply, because only the reply shows whether the
+	// request has claimed a task or found none.
 	Claim: {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
 	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
 }
 
-// Probes returns all probes with a fault for an application with tasks. p is the result of Params
-// for a scenario that has the application's profile.
+// Probes returns all probes with a fault for an application with tasks. p must come from the
+// function Params, and must include the application's profile.
 func Probes(p history.Params) (probes []script.Probe) {
 	lease := limits.NewTiming(*p.Profile, p.TTL).Period.Round(time.Millisecond)
 	// Add the faults that hit a replica during a task, and between tasks.
@@ -75,9 +76,9 @@ func Probes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
-	// Add the probes in which a replica's clock is wrong while the script delays acknowledgments. The
-	// delay keeps a task claimed for longer, so that a replica is more likely to judge that claim by
-	// the wrong clock.
+	// Add the probes in which a replica's clock is wrong while the script delays acknowledgments. A
+	// replica with a wrong clock may take a valid claim for an expired one. The delay keeps a task
+	// claimed for longer, and so gives that mistake more time to happen.
 	if p.Profile.Work.Tasks.Ack != "" {
 		at := script.Point{Step: Ack, Index: 1}
 		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
@@ -85,23 +86,21 @@ func Probes(p history.Params) (probes []script.Probe) {
 	return probes
 }
 
-// probesAtTime returns the probes of a fault that the script begins at a moment of its choosing,
-// rather than at one particular request. An effect on messages hits every request while the fault
-// lasts.
-//
-// Most faults get one probe, but some get two. A clock is set both ahead and behind. A fault that
-// breaks connections is both brief and long. A crash during a task is tried with and without a
-// restart; see StaysDown. A partition of an idle replica is tried with and without the reaction
-// resets.
+// probesAtTime returns one or two probes of a fault that the script begins at a moment of its
+// choosing, rather than at one particular request.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
+	// An effect on messages hits every request while the fault lasts.
 	f.Every = faulttable.Describe(f.Effect).OnMessage()
 	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
 	other := p
 	switch {
 	case f.Effect == fault.ClockOffset:
+		// Set the clock ahead in one probe, and behind in the other.
 		p.Fault.Amount = int64(timing.TaskClockShift(lease))
 		other.Fault.Amount = -p.Fault.Amount
 	case replica.BreaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
+		// Broken connections are brief in one probe, and last long in the other. For a crash,
+		// script.Long means that the victim is not restarted; see StaysDown.
 		other.Reaction = script.Long
 	case f.Effect == fault.Partition && at.Step == Idle:
 		other.Reaction = resets
@@ -118,8 +117,8 @@ func StaysDown(p script.Probe) bool {
 }
 
 // probeAtRequest returns the probe in which an effect hits one request of a claim or an
-// acknowledgment. The Index of the given point selects the kind of request (see Requests), and
-// chooseRequests recognizes that kind during the probe.
+// acknowledgment. at.Index says which one: it counts from 1 in the list that Requests returns.
+// During the probe, chooseRequests recognizes that request.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	p := script.Probe{
 		Script: replica.InTurn,
@@ -130,8 +129,8 @@ func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied
 	case fault.DelayReply:
-		// A brief delay gives another replica more time to claim the same task, yet it is too short
-		// for the checker to excuse a task that runs twice.
+		// A delay gives another replica more time to claim the same task. The delay must be brief,
+		// because the checker allows a task to run twice if its claim may have expired.
 		p.Reaction = script.Brief
 	case fault.Terminate:
 		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and

@@ -27,9 +27,9 @@ func (g *group) play() {
 	} else {
 		g.steps()
 	}
-	// ErrStuck means that no new task began in time. If a task was waiting, the checker reports that
-	// as a violation. If none was, the load has stopped submitting tasks and the checker finds
-	// nothing. Mark the probe as skipped, so that it does not count as a pass in that case.
+	// ErrStuck means that no new task began in time. Perhaps the load has stopped submitting tasks.
+	// The checker then finds nothing wrong, so record a skip to keep the probe from passing. If a
+	// task was waiting, the checker reports a violation in spite of the skip.
 	if errors.Is(g.Stopped(), replica.ErrStuck) {
 		g.Skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
@@ -50,8 +50,8 @@ func (g *group) steps() {
 		g.drain()
 		return
 	}
-	// Let some tasks finish well before the fault, so that the checker does not excuse it if one of
-	// those tasks runs again.
+	// The checker may allow a task to run twice if the first attempt was close to a fault. So let
+	// some tasks finish well before the fault. If one of those runs again, that is a violation.
 	g.Wait(limits.TaskMargin(g.Params()))
 	g.WaitBySeed(g.period())
 	g.disturbTask()
@@ -104,9 +104,9 @@ func (g *group) startOthers(every time.Duration) {
 		r.Start()
 	}
 	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
-	// Without a server, AwaitAsking returns at once, because a replica counts as having asked when it
-	// starts. So also wait until each replica has made a system call on a shared file, begun a task
-	// or exited.
+	// AwaitAsking waits for each replica's first request for a lock, but returns at once if the
+	// backend has no server. So also wait until each replica has made a real request, begun a task
+	// or exited. Without a server, a request is a system call on the replicas' shared directory.
 	starting := func(r *replica.Replica) bool {
 		s := r.Status()
 		return s.Asked <= s.Started && s.Units+s.Exits == 0
@@ -206,7 +206,8 @@ func (g *group) disturbTask() {
 		// Let the fault last for longer than most clients go on retrying.
 		g.Wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case replica.BreaksConnections(f):
-		// This probe has the brief form of the fault.
+		// Such a fault has two probes. The case above handles the long one, and this is the short
+		// one.
 		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
 		g.Wait(lasts)
@@ -215,8 +216,9 @@ func (g *group) disturbTask() {
 	if !StaysDown(*g.probe) {
 		g.Restart(victim)
 	}
-	// If neither the profile nor --ttl says how long an interrupted task waits for another replica,
-	// this run measures that time for the later probes. Wait until the task ends or begins again.
+	// Later probes need to know how long an interrupted task waits for another replica. If neither
+	// the profile nor --ttl says so, this run measures that time: wait until the victim's task ends
+	// or begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
 		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
 			t := l.Interrupted(victim.Index(), struck)
@@ -246,19 +248,19 @@ func (g *group) delayNextAck() bool {
 	return g.Fired()
 }
 
-// strike chooses a victim, injects the probe's fault at the moment that the step calls for, and waits
-// until the fault has fired. It returns the victim, and a function that ends the fault.
+// strike chooses a victim, injects the probe's fault at the moment that the step calls for, and
+// waits until the fault has fired. It returns the victim, and a function that ends the fault.
 //
-// The victim is the replica that begins the next task, because replicas may share the tasks so
-// unevenly that a fixed victim would get none. If the fault waits for a request that the victim does
-// not send, strike tries again with a new victim. After sampleTasks victims it gives up, and g.Fired
-// stays false.
+// The victim may never send the request that the fault waits for, so strike makes up to sampleTasks
+// attempts. If all of them fail, g.Fired stays false.
 func (g *group) strike() (victim *replica.Replica, end func()) {
 	// For each victim, strike waits about as long as the replicas need to begin this many tasks.
 	const turns = 3
 	f := g.probe.Fault
 	m := g.probe.Profile.Work
 	for range sampleTasks {
+		// Choose the replica that begins the next task. Replicas may share the tasks so unevenly
+		// that a fixed victim would get none.
 		victim = g.nextTaker(g.Replicas()...)
 		switch {
 		case faultinfo.Impact(f) == faulttable.Skews:
@@ -275,9 +277,9 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		if f.Target != fault.Store {
 			f.Target = victim.Index()
 		}
-		// Keep the victim from being restarted while the fault lasts. If the fault waits for a
-		// request, the victim must keep running until that request. In that case
-		// replica.Replica.Crash prevents the restart when the fault fires.
+		// Keep the victim from being restarted while the fault lasts. A fault that waits for a
+		// request is left out here, because the victim must keep running in order to send that
+		// request. For such a fault, replica.Replica.Crash prevents the restart.
 		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
@@ -312,8 +314,8 @@ func (g *group) drain() {
 	idleSince := began
 	left := g.Driver().Timer(timeout)
 	drained := g.poll(rounds*timeout, func(l *worklog.TaskLog) bool {
-		// Restart the timeout whenever a task of the load begins for the first time. Until that
-		// moment the replicas were working off a backlog, and the unfinished tasks may only have been
+		// Restart the timeout whenever a task of the load begins for the first time. That shows
+		// that the replicas are still working off a backlog, so an unfinished task may only be
 		// waiting in the queue.
 		if end := l.BacklogEnd(m); end > idleSince {
 			idleSince = end
@@ -331,10 +333,8 @@ func (g *group) drain() {
 	}
 }
 
-// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is meant
-// to stay down. A healthy replica may get no task merely because the others are faster. So if some
-// replicas have taken no task after a while, tryEachAlone kills the replicas that have taken one, and
-// waits again. It ends when every replica has taken a task, or when no task begins in time.
+// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is
+// meant to stay down. It ends when every replica has taken a task, or when no task begins in time.
 func (g *group) tryEachAlone() {
 	since := g.Now()
 	// The list "left" has the replicas that are still running.
@@ -348,8 +348,8 @@ func (g *group) tryEachAlone() {
 				return
 			}
 		}
-		// Kill the replicas that have taken a task. Do so between tasks, so that no task is
-		// interrupted.
+		// A healthy replica may have got no task merely because the others are faster. So kill the
+		// replicas that have taken one. Do so between tasks, so that no task is interrupted.
 		left = slices.DeleteFunc(left, func(r *replica.Replica) bool {
 			if !took(r) {
 				return false

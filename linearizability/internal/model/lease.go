@@ -21,15 +21,16 @@ type Lease struct {
 	Tokens bool
 }
 
-// A verb says what happens in a step. Lease has the following verbs besides the constants acquires
-// and ends. Most of them do not stand for an action of a client. They mark the time at which
-// something, such as the end of a hold, becomes possible or impossible. leaseOperations assigns the
-// times.
+// A verb says what happens in a step. Lease uses the two verbs of the Lock model, "acquires" and
+// "ends", and also the following ones. Most of these do not stand for an action of a client. They
+// mark the time at which something, such as the end of a hold, becomes possible or impossible.
+// leaseOperations assigns the times.
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
-	// lapses marks the start of Hold.Gap. A hold has a gap if its release has an unknown outcome.
-	// From the start of the gap, that release can no longer take effect.
+	// lapses marks the start of Hold.Gap. After a release with an unknown outcome, the gap is the
+	// time in which the hold cannot end: it is too late for the release to take effect, and too
+	// early for the lease to expire.
 	lapses = "is released by now or not at all"
 	// expires marks the end of Hold.Gap. From then on, the lease may expire.
 	expires = "may expire"
@@ -54,13 +55,13 @@ const (
 	// lock.
 	endable
 	// lapsed means that the hold is in its Gap: either it was released before the gap, or it lasts
-	// until the end of the gap. Another hold may take the lock, as in the phase endable. But if a
-	// report shows that the lapsed hold was not released, that hold returns to the phase certain.
+	// until the end of the gap. Another hold may take the lock, which settles that the release
+	// worked. A report may instead show that it did not, and the hold then becomes certain again.
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
-	// possible means that an indeterminate acquire can no longer take effect, but may already have
-	// taken the lock from the last holder.
+	// possible means that the time for an indeterminate acquire to take effect is over. The acquire
+	// may have taken effect unnoticed, so it can still explain a later report.
 	possible
 )
 
@@ -137,21 +138,18 @@ func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 	return []leaseState{s.without(func(e entry) bool { return e.phase != pending && e.excludes(h) }).with(h, as)}
 }
 
-// report returns the states that explain a response which names client as the holder, or nil if
-// nothing explains the response. Either a hold of the client has the lock already, or one of the
-// client's indeterminate acquires takes the lock now.
-//
-// It is enough to try one shared and one exclusive indeterminate acquire. The best choice is the
-// acquire whose interval ends first, because the others remain available for longer to explain
-// later reports.
+// report returns the states that explain a response which names the given client as the holder, or
+// nil if nothing explains the response. Either a hold of the client has the lock already, or one of
+// the client's indeterminate acquires takes the lock now.
 func (m Lease) report(s leaseState, client int) (states []leaseState) {
 	first := map[bool]*Hold{} // the indeterminate acquire that ends first, keyed by Hold.Shared
 	for _, e := range s.entries {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			// Explain the report by e, which then still has the lock. So no acquire in the phase
-			// possible has taken the lock from e, and e was not released before its gap.
+			// Explain the report by e, which then still has the lock. That rules out two things:
+			// that a conflicting acquire took effect unnoticed (the phase possible), and that e was
+			// released before its gap (the phase lapsed).
 			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
 			next = next.change(e.Hold, lapsed, certain)
 			if slices.Equal(next.entries, s.entries) {
@@ -164,6 +162,9 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 			first[e.Shared] = e.Hold
 		}
 	}
+	// Of the indeterminate acquires, try only one shared and one exclusive one. Those whose
+	// intervals end first are the best choice, because the others remain available for longer to
+	// explain later reports.
 	for _, shared := range []bool{true, false} {
 		if h := first[shared]; h != nil {
 			states = append(states, m.acquire(s, h, endable)...)
@@ -204,9 +205,7 @@ func (s leaseState) change(h *Hold, from, to phase) leaseState {
 }
 
 // earlierTokens returns, for each hold with a known token, how many holds with known tokens must be
-// acquired before that hold. A writer must follow all holds with a smaller token. A reader must
-// follow the last writer with a smaller token, and all holds whose token is at most that writer's
-// token.
+// acquired before that hold.
 //
 // The counts add no rule, because they follow from tokenState.after. They only speed up the search.
 // If porcupine tries token 5 before token 4, the counts reject that order at once. Without them,
@@ -227,8 +226,11 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 			smaller = i
 			hasWriter = false
 		}
+		// A reader must follow the last writer with a smaller token, and all holds up to that
+		// token.
 		earlier[h] = upToWriter
 		if !h.Shared {
+			// A writer must follow all holds with a smaller token.
 			earlier[h] = smaller
 			hasWriter = true
 		}

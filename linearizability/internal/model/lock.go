@@ -28,7 +28,8 @@ type lockState struct {
 }
 
 // step returns the state after op, and whether op is allowed in the state s. A hold may end only
-// after it was acquired. It may be acquired only if a permit is left and its token is in order.
+// after it was acquired. An acquire is allowed if its token is in order, and if the lock has enough
+// permits for all holders, including the new one.
 func (m Lock) step(s lockState, op step) (next lockState, legal bool) {
 	i, held := slices.BinarySearchFunc(s.holders, op.ID, func(h *Hold, id int) int { return h.ID - id })
 	if op.verb == ends {

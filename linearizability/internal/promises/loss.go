@@ -57,8 +57,9 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 		x.tally.Count(index.ExemptTampered)
 		return
 	}
-	// The case ends when the holder is notified, or when no notice is needed any more.
+	// Find when the holder was notified, or else when it stopped needing a notice.
 	notified := min(g.Lost, g.GivenUp(), g.Closed, x.End)
+	// If the notice became needless before it was due, the case has tested nothing and is exempt.
 	early := index.ExemptCutShort
 	if notified == g.Lost {
 		early = index.NotExempt
@@ -83,9 +84,9 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 }
 
 // leaseKept checks that no lease is reported lost, by a loss signal or a failed renewal, while it
-// should still be valid. The last extension of a lease is when its last successful acquire or
-// renewal was sent. From then on, the lease should be valid for ShortestLease or ShortestHold,
-// whichever is shorter.
+// should still be valid. A lease should be valid for ShortestLease or ShortestHold, whichever is
+// shorter. That time counts from the last extension, which is the moment at which the holder sent
+// its last successful acquire or renewal.
 //
 //	extension
 //	    |======= promised to be valid =======|
@@ -138,9 +139,9 @@ func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Pr
 	return excuse
 }
 
-// lossExemption returns what may really have ended the lease of g by the given time, when its loss
-// was reported. It returns NotExempt if nothing can have ended the lease. Whether the lease should
-// have ended in that way is for other properties to check.
+// lossExemption looks for something that may really have ended the lease of g before the loss was
+// reported, at the given time. It returns the matching exemption, or NotExempt if there is none. It
+// does not judge whether the lock was right to end the lease; other properties do that.
 func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history.Promises) index.Exemption {
 	l := g.Lock
 	switch {
@@ -151,9 +152,10 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 		// lease.
 		return index.ExemptOwnLease
 	}
-	// A conflicting grant that returned since the last extension may have replaced g. The exception
-	// is a grant that certainly came before g: it has a lower token, and it also returned earlier.
+	// A conflicting grant may have replaced g, if its acquire returned since the last extension of
+	// g.
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
+		// A grant with a lower token whose acquire also returned earlier certainly came before g.
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
 		earlier := lower && other.Acquire.To < g.Acquire.To
 		if other != g && !earlier && g.Mode.Excludes(other.Mode) {
@@ -164,8 +166,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	// extension.
 	for _, t := range l.Attempts {
 		if t.Revived {
-			// The late request of a revived attempt can only create a key that does not exist. Creating
-			// such a key does not end another client's lease.
+			// A revived attempt is a late request that can only create its client's own entry in
+			// the store again. That does not end another client's lease.
 			continue
 		}
 		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {

@@ -63,8 +63,8 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 }
 
 // tryLimit returns how long an undisturbed try may take, or 0 if there is no limit. The limit is
-// one polling interval, plus TryRoundTrips round trips of every client, because each of the other
-// clients may get to the store first and make the try start again.
+// one polling interval, plus TryRoundTrips times the sum of all clients' round trips. The other
+// clients count because each of them may get to the store first and make the try start again.
 func tryLimit(p *history.Params) time.Duration {
 	if p.Promises.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
 		return 0
@@ -76,8 +76,8 @@ func tryLimit(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
-// lateCall records the violation that the call k had not returned by its deadline, the argument
-// due. The arguments from and limit are the results of limitOf.
+// lateCall records the violation that the call k had not returned when it was due. The second and
+// third arguments are the results of limitOf.
 func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	until := k.Finished
 	events := []int{k.Began, k.Ended}

@@ -41,10 +41,9 @@ func lossSignaled(p *timeline.Pass) {
 	}
 }
 
-// silentUntil returns the time until which the holder of h still depended on a loss signal. That is
-// when the signal came, the holder released the lock or crashed, or the history ended. A holder
-// depends on the signal even after the deadline of its lease, because the calling code may watch
-// only the signal.
+// silentUntil returns the time until which the holder of h was left without a loss signal. That
+// time is when the signal came, the holder released the lock or crashed, or the history ended. The
+// deadline of the lease does not count, because the calling code may watch only the signal.
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
 	if h != g.LastHold() { // the lease became valid again, so g.Lost belongs to a later hold
@@ -62,8 +61,8 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 		return true
 	}
 	// In a semaphore, rival has replaced another hold only if all permits were taken when rival
-	// began. The history does not say which hold was replaced. It is assumed to be h if the lock
-	// renews its leases, and a fault has hit the client of h and so may have stopped the renewals.
+	// began. The history does not say which hold was replaced. Assume that h was, if the lock
+	// renews its leases and a fault may have stopped the renewals of h.
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
@@ -71,15 +70,16 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
-// showsLossUntil returns for how long the hold rival is evidence that the holder of h does not have
-// the lock. The result is the time at which that evidence ends, or Never.
+// showsLossUntil returns the time until which the rival's hold proves that the holder of h does not
+// have the lock. The result is Never if the proof does not end.
 func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
-	// The rival may have had the lock before h, and have learned of its grant late. The two holds
-	// then contradict each other only while both last.
+	// The rival may have had the lock before h, and have learned of its grant late. The end of the
+	// rival's hold then leaves no reason to think that h has lost the lock.
 	if p.MayPrecede(rival, h) {
 		return rival.To
 	}
-	// A reentry that returns after the rival's hold may have taken the lock again.
+	// The holder of h may have got the lock back through a reentry that returned after the rival's
+	// hold had ended.
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.Succeeded() && k.To > rival.To {
 			return k.To
@@ -89,15 +89,14 @@ func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 }
 
 // checkSilence checks an interval in which the holder of h had lost the lock, but had got no loss
-// signal. The interval begins with the hold rival, and the argument to is its end. Two limits
-// apply: one to the end of the hold, and one to the signal.
+// signal. The interval lasts from the start of the rival's hold until the given time. Two limits
+// apply: one for the holder to stop believing that it has the lock, and one for the signal to come.
 func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
 	from := rival.From
 
-	// The hold must end within p.Period, which is about one ttl, even during a network fault, because
-	// a client needs only its own clock to see that its lease has run out. Time does not count while
-	// the client is paused, or while it waits for a reentry that began before the loss.
+	// The hold must end within p.Period, which is about one ttl. A network fault is no reason to
+	// take longer, because a client needs only its own clock to see that its lease has run out.
 	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
@@ -143,7 +142,8 @@ func workEndsWithLease(p *timeline.Pass) {
 
 		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
-		// The late work is only a limitation if a fault excused the hold before the lease ended.
+		// The late work counts as a limitation if the replica could not have avoided it, such as
+		// after a server fault. That excuse must have arisen by the time the lease ended.
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
 			s.Kind = verdict.StaleHolder
 			s.Grade = verdict.GradeLimitation
@@ -158,9 +158,9 @@ func workEndsWithLease(p *timeline.Pass) {
 	}
 }
 
-// leaseEnd returns by when a replica's lease must end, judging from its last request up to the
-// given time. Only that request matters, because the lease cannot have been renewed since. leaseEnd
-// returns Never if the end is unknown. The result reason describes the end for a message.
+// leaseEnd returns the latest time at which a replica's lease can end, or Never if that is unknown.
+// It judges by the replica's last request up to the given time, because nothing can have renewed
+// the lease since. The second result describes the end, for use in a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastRequest(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
@@ -170,9 +170,8 @@ func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration
 	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
-		// The request may have been a renewal for the declared ttl. This case applies only if the
-		// profile shows the renewals as requests, because otherwise the lease may have been renewed
-		// unseen.
+		// At best the request was a renewal, which lasts for the declared ttl. This reasoning needs
+		// a lock whose renewals were seen as requests. Any other lock may have renewed unseen.
 		return q.Time() + p.TTL, "its lease had ended"
 	}
 	return index.Never, ""

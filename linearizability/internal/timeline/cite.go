@@ -28,8 +28,9 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 		}
 	}
 	events = append(events, t.interference(s.Lock, since, s.At)...)
-	// If the start or the result of a call is cited, cite the whole call: its invoke, its give-up
-	// or cancellation, and its end. SortedUnique drops the -1 of an event that does not exist.
+	// If the start or the result of a call is cited, cite the whole call: its start, its end, and
+	// any event with which the caller gave up or canceled. An event that does not exist is -1,
+	// which SortedUnique drops.
 	for _, k := range t.Index.Calls {
 		if slices.Contains(events, k.Began) || k.Returned() && slices.Contains(events, k.Ended) {
 			events = append(events, k.Began, k.GiveUpEvent, k.Ended, t.LastEvent(k.Client, min(k.Canceled, s.At), history.OpCancel))
@@ -38,10 +39,10 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 	return index.SortedUnique(events)
 }
 
-// lifeOf returns the main events of a grant up to the given time: the starts and ends of its holds,
-// and the invokes of the calls on it. There may be many renewals, so only the last renewal and the
-// last successful renewal are included. The result may contain -1, which stands for no event. If
-// the history has no grant with the given ID, the result names no event.
+// lifeOf returns the main events of a grant up to the given time. These are the starts and ends of
+// its holds, and the starts of the calls that use the grant, such as its release. The result may
+// contain -1, which stands for no event. If the history has no grant with the given ID, the result
+// names no event.
 func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	g := cmp.Or(t.Index.ByGrant[grant], new(index.Grant))
 	for _, h := range g.Holds {
@@ -52,6 +53,7 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 			events = append(events, h.Ended)
 		}
 	}
+	// There may be many renewals, so include at most two.
 	renewal := -1 // the invoke of the last renewal
 	renewed := -1 // the invoke of the last successful renewal
 	for _, k := range g.Calls {
