@@ -53,9 +53,9 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
-		// A replica is judged by its first request after the recorded end of the fault. It may send
-		// a request as soon as stop lifts the fault. So the end is recorded first, or that request
-		// could seem to have been sent during the fault.
+		// A replica may send a request as soon as the call of stop has lifted the fault. The checker
+		// gives the replica a time limit that counts from its first request after the fault. So record
+		// the end first, or that request could seem to have been sent during the fault.
 		if d.subject.Application != nil && f.Target != fault.Store {
 			ended()
 		}
@@ -64,7 +64,7 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 }
 
 // faultEvent returns the event for the start of f (phase Invoke) or for its end (phase OK). A fault
-// of the store has a negative target, and is recorded under client 0.
+// of the store hits no client, so its event is recorded under client 0.
 func faultEvent(f *fault.Fault, phase history.Phase) history.Event {
 	return history.Event{Op: history.OpFault, Phase: phase, Client: max(0, f.Target), Fault: f}
 }
@@ -104,7 +104,7 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
 	}
-	// The context armed is canceled when the fault fires.
+	// Make a context that is canceled when the fault fires, so that a sleep can wait for that.
 	armed, fired := context.WithCancel(d.ctx)
 	defer fired()
 	end, err := d.Inject(f, fired)
@@ -116,9 +116,9 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		// The fault waits for the Nth request, so its duration counts from when it fires.
 		_ = d.rt.Sleep(armed, deadline-d.Now())
 		until = d.Now() + f.Duration
-		// After a lost message, the connection of an external subject stays silent. Ending the
-		// fault would reset the connection, and the reset would tell the client that something was
-		// lost. So the fault stays until the deadline.
+		// A fault that drops one message also leaves the connection of an external subject silent.
+		// Ending the fault would reset the connection, which would tell the client that something was
+		// lost. So such a fault stays until the deadline.
 		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/lockproof/lockproof/lock"
 )
 
-// A notifier wakes goroutines that wait for a condition to change. It signals by canceling a
-// context, and not through a channel or a sync.Cond. The reason is that a goroutine in the
-// simulator may block only in its runtime's Sleep, which only a context can interrupt.
+// A notifier wakes goroutines that wait for a condition to change. It does so by canceling a
+// context. A channel or a sync.Cond would not work in the simulator. There a goroutine may block
+// only in its runtime's Sleep, which only a context can interrupt.
 type notifier struct {
 	mu sync.Mutex
 	// next is the context that the next call of notify cancels. It is nil if signal has not been
@@ -63,8 +63,8 @@ type stage struct {
 	calls *call.Run
 	// The notifier changed wakes the goroutines that wait in Driver.Until.
 	changed notifier
-	// shared reports that the clients share their processes with the clients of other stages; see
-	// Shared.
+	// The field shared reports whether the clients share their processes with the clients of other
+	// stages; see the Placement [Shared].
 	shared bool
 	// cold lists the clients that need a warm-up before the next run.
 	cold []int
@@ -105,10 +105,9 @@ func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *st
 	return st, nil
 }
 
-// play starts the clients that are not running, and then runs the generator. In between, it warms
-// up the clients in s.cold, unless spec.Cold is set. It calls the function ready after the warm-up,
-// even if the warm-up has failed. The argument names is the counter from which Driver.NewLock makes
-// lock names.
+// play starts the clients that are not running, warms up those in s.cold, and runs the generator. It
+// skips the warm-up if spec.Cold is set. It calls the function ready after the warm-up, even if the
+// warm-up has failed. Driver.NewLock numbers its locks with the counter in the third argument.
 func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error

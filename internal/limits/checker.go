@@ -1,7 +1,7 @@
 package limits
 
-// This file is the table of the checker's time limits. A rule that needs a multiple or a fraction
-// of a lease takes it from here. Changing a value, or even its rounding, can change a verdict.
+// This file is the table of the checker's time limits. A rule that needs a multiple or a fraction of
+// the ttl takes it from here. Changing a value, or even its rounding, can change a verdict.
 
 import (
 	"cmp"
@@ -27,10 +27,9 @@ const (
 
 // Stalls.
 
-// LongStall is the threshold for a stall: once the stalls of the host add up to this long, a
-// correct lock may lose a lease. A holder that renews two thirds into its lease has only the last
-// third to spare. The checker, the workloads and package explore all use this threshold to decide
-// whether a stall may explain what happened to a lease.
+// LongStall is the total length of stalls that may cost a correct lock its lease. A holder that
+// renews two thirds into its lease has only the last third to spare. The checker, the workloads and
+// package explore all use this limit to decide whether stalls may explain a lost lease.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
 // RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. If the
@@ -39,35 +38,36 @@ func RequestHeadroom(requestTimeout time.Duration) time.Duration { return reques
 
 // Leases.
 
-// renewalInterval is the usual time between two renewals. Most libraries renew three times in a
-// lease, so that the lease survives a renewal that fails.
+// renewalInterval is the usual time between two renewals. Most libraries renew three times per ttl,
+// so that the lease survives a renewal that fails.
 func renewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 
 // ShortestFixedLease is how long a lease of the given length must last if nobody renews it. It may
 // end a tenth early, because clocks drift.
 func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 10 }
 
-// ShortestRenewedLease is how long a renewed lease must last if its holder crashes right after the
-// grant. Some libraries tie all leases of a client to one session with the store. That session may
-// be halfway to its expiry at the time of the grant.
+// ShortestRenewedLease is how long a lease of the kind history.Renewed must last after its grant, if
+// the holder crashes before it can renew. That is less than the ttl, because some libraries tie all
+// leases of a client to one session with the store. The session may already be halfway to its expiry
+// at the time of the grant.
 func ShortestRenewedLease(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// OldestGrantRequest limits how far back the start of a lease is dated, counted from the return of
-// an acquire that no fault delayed. A lease normally starts with the last request of the acquire.
-// But that request may be a watch, which was sent long before the lock became free.
+// OldestGrantRequest helps to estimate when a lease started. The estimate is normally the time of
+// the last request of the acquire. But that request may be a watch, which was sent long before the
+// lock became free. So the request counts as at most this old when the acquire returns.
 func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 
 // LeaseStartSlack is how long before the last request of an acquire its lease may have started. An
 // attempt may take several requests, and the lease may count from the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// TakeoverWindow applies when a fault has kept a holder from renewing. The missed renewal explains
-// a grant to another client only if the grant comes within this time after the fault. A holder that
-// has kept the lock for longer must have renewed its lease since. The argument is [Timing.Expiry].
+// TakeoverWindow is how long after a fault another client may still take the lock over because the
+// fault kept the holder from renewing. If nobody has taken over by then, the holder has had time to
+// renew again. The argument is [Timing.Expiry].
 func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
 
-// Tied reports whether the profile m shows a lock that ends with its holder's connection or
-// process. The lock of a crashed holder is then free so early that it cannot have expired.
+// Tied reports whether the profile m shows a lock that ends with its holder's connection or process.
+// The sign of such a lock is that a crash frees it long before the ttl has passed.
 func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
@@ -97,14 +97,14 @@ func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestT
 // held. An acquire that gives up within half a polling interval has not waited to ask again.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
-// Timing has the limits that depend on a lock's profile. The script of a probe waits by these
-// limits, and the history of the probe is checked against them.
+// Timing has the limits that depend on a lock's profile. The script of a probe takes the lengths of
+// its waits from these limits, and the checker judges the probe's history against them.
 type Timing struct {
 	// Period is how long the lock may stay with a holder that has gone: the ttl, or the measured
 	// time of a takeover if that is longer. Most other limits are multiples of Period.
 	Period time.Duration
-	// Lease is how long a holder can count on the lock without a renewal. It is the measured lease
-	// if the lock does not renew by itself, and otherwise Period.
+	// Lease is the assumed length of one lease. For a lock that does not renew by itself, it is the
+	// measured length, if there is one. Otherwise it equals Period.
 	Lease time.Duration
 	// ShortestLease is how long a lease that is not renewed must last.
 	ShortestLease time.Duration
@@ -114,7 +114,7 @@ type Timing struct {
 	Release time.Duration
 	// WakeUp is how long a waiter may need to notice a release.
 	WakeUp time.Duration
-	// Unblock is how long a waiter may need to get a free lock after brief faults.
+	// Unblock is how long a waiter may need to get a free lock after brief faults (see Brief).
 	Unblock time.Duration
 	// Silence is how long a client may go on sending requests for a lock that it has given up.
 	Silence time.Duration
@@ -139,10 +139,10 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	// seconds.
 	t.ShortestLease = ShortestFixedLease(max(ttl, m.Lease.D()-time.Second))
 
-	// A hand-off may take twice as long as it did when it was measured. A waiter that polls may need
-	// a whole polling interval to notice a free lock, even if it happened to poll at once in the
-	// measurement.
+	// A hand-off may take twice as long as it did when it was measured.
 	slowHandOff := 2 * m.HandOff.D()
+	// A waiter that polls may need a whole polling interval to notice a free lock. The measured
+	// hand-off may not show that, because the waiter may have happened to poll at once.
 	notice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
 
 	// A takeover may take one and a half times as long as usual, because servers expire leases late.
@@ -153,23 +153,22 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	t.Release = t.Period / 4
 	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
 
-	// Unblock stays within the shortest lease, because a longer limit would hide that a waiter had
-	// to wait for an expiry. Unblock exceeds the shortest lease only if waiters are slow to notice a
-	// free lock.
+	// Unblock is capped at ShortestLease, because a longer limit would hide that a waiter had to wait
+	// for an expiry. The cap is raised if waiters need longer than that to notice a release.
 	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.
 	t.Silence = 3 * t.Period
 
-	// In the worst case, a fault begins just when a renewal is due. The renewal is assumed to be due
-	// after the measured interval, but between one and two thirds into the lease, or halfway if no
-	// renewal was seen. After the fault, the holder needs a sixth of the lease to renew. What
-	// remains of the lease is the time that a brief fault may take.
+	// Estimate how far into its lease a holder renews. Use the measured interval, or half the ttl if
+	// no renewal was seen. Keep the estimate between a third and two thirds of the ttl.
 	renewalDue := min(max(cmp.Or(m.RenewEvery.D(), ttl/2), renewalInterval(ttl)), 2*ttl/3)
+	// In the worst case, a fault begins just when a renewal is due. After the fault, the holder needs
+	// a sixth of the ttl to renew. A brief fault may take the rest of the ttl.
 	t.Brief = ttl - renewalDue - ttl/6
 
-	// A write whose outcome is unknown may block the lock for one lease, and its retry for another.
-	// The timeout allows for twice that.
+	// A write whose outcome is unknown may block the lock for one Period, and its retry for another.
+	// The timeout is twice their sum, plus the time to notice the free lock.
 	t.livenessTimeout = 4*t.Period + notice
 	return t
 }
@@ -189,14 +188,14 @@ const (
 )
 
 // LivenessTimeout returns how long a client may need to acquire a lock that nobody holds, or to
-// learn that it has lost a lock. After a fault, the timeout includes the time for a leftover lease
-// to expire. If the fault hit the client itself, that extra time is at least StartupTime, so that
-// the client can reconnect.
+// learn that it has lost a lock. The timeout is longer after a fault.
 func (t Timing) LivenessTimeout(scope FaultScope) time.Duration {
 	switch scope {
 	case OtherClient:
+		// The fault may have left a lease behind, which has to expire first.
 		return t.livenessTimeout + t.Expiry
 	case ThisClient:
+		// The client may also have to reconnect while it waits for that expiry.
 		return t.livenessTimeout + max(t.Expiry, StartupTime)
 	}
 	return t.livenessTimeout
@@ -208,9 +207,9 @@ func (t Timing) CallLimit(scope FaultScope) time.Duration {
 	return max(t.LivenessTimeout(scope), StartupTime)
 }
 
-// TakeoverLimit returns how long to wait for the lock of a crashed holder, while the time of a
-// takeover is still being measured. If the holder has reported when its lease ends, the limit
-// follows from that lease.
+// TakeoverLimit returns how long to wait for the lock of a crashed holder, when the time of a
+// takeover is not known yet. If the lock tells its holder when a lease ends, the limit is derived
+// from the length of the lease. Otherwise it is a generous constant.
 func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 	if m.Deadline {
 		return NewTiming(m, max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
@@ -225,10 +224,11 @@ func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 
 // longestWorkGap is the longest gap between two units of work across which a replica is assumed to
-// have kept the lock. In a gap of more than half a lease, the replica could have lost the lock and
-// got it back. There is no limit for a job, a replica that takes the lock once, works, and exits.
+// have kept the lock. In a gap of more than half the ttl, the replica could have lost the lock and
+// got it back. The limit is higher for a replica whose usual gaps are longer than that.
 func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	if w.Job {
+		// A job takes the lock once, works, and exits, so it has the lock across any gap.
 		return history.Forever
 	}
 	return max(ttl/2, longestUsualGap(w))
@@ -249,14 +249,15 @@ func WorkLimit(m history.Profile, ttl time.Duration) time.Duration {
 	return limit + m.Work.Startup.D() + longestUsualGap(m.Work)
 }
 
-// TaskTimeout returns how long idle replicas may need to take a task and finish it. If no kind of
-// lease is declared, the timeout is at least TakeoverLimit. Many task queues look for expired
-// leases only now and then, so the one takeover that was measured may have been unusually fast.
-// p.Profile must not be nil.
+// TaskTimeout returns how long idle replicas may need to take a task and finish it. p.Profile must
+// not be nil.
 func TaskTimeout(p *history.Params) time.Duration {
 	m := *p.Profile
 	limit := WorkLimit(m, p.TTL)
 	if p.Contract.Lease == "" {
+		// No kind of lease is declared, so only the measured takeover says how long a lease lasts. That
+		// one takeover may have been unusually fast, because many task queues look for expired leases
+		// only now and then.
 		limit = max(limit, TakeoverLimit(m, p.TTL))
 	}
 	return limit + m.Work.Tasks.Length.D()
@@ -306,6 +307,6 @@ func Failover(p *history.Params) time.Duration {
 }
 
 // LongestRetryGap is the longest gap between two acquires of a client for which both still count as
-// one wait for the lock. The argument is the time limit for such a wait. A client that leaves
-// longer gaps is absent for so much of that time that it may not notice that the holder has died.
+// one wait for the lock. The argument is the time limit for such a wait. A client that asks less
+// often cannot be expected to get the lock within that limit.
 func LongestRetryGap(waitLimit time.Duration) time.Duration { return waitLimit / 2 }

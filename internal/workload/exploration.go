@@ -30,8 +30,8 @@ type Exploration struct {
 	Only []string
 	// Strict makes every limitation and warning a violation.
 	Strict bool
-	// Budget is how long the whole exploration may take. The time that the default probes leave is
-	// spent on further probes. If Budget is 0, only the default probes run.
+	// Budget is how long the whole exploration may take. If time is left after the default probes, it
+	// is spent on further probes. If Budget is 0, only the default probes run.
 	Budget time.Duration
 }
 
@@ -39,10 +39,13 @@ type Exploration struct {
 // the probes run and how often each is repeated, and it checks every run. Package explore
 // implements it.
 type Explorer interface {
-	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned
-	// probe. Simpler faults and shorter scripts must be added first, because shrinking treats an
-	// earlier probe as the simpler one. The profile of p is ignored: each run gets the value that
-	// Facts.Profile has when the run is queued.
+	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned probe.
+	//
+	// The caller must add simpler faults and shorter scripts first, because shrinking treats an
+	// earlier probe as the simpler one.
+	//
+	// The profile in p is ignored. Each run gets the value that Facts.Profile has when the run is
+	// queued.
 	Add(p script.Probe) Planned
 	// Find returns the planned probe with the given name, or nil.
 	Find(name string) Planned
@@ -52,25 +55,26 @@ type Explorer interface {
 	// Adopt counts a run that is already checked, such as a measurement, as a run of its probe. The
 	// probe then need not be played again. Adopt adds the probe to the plan if necessary.
 	Adopt(*executor.Result)
-	// Reset waits for any runs in progress, empties the plan and Facts.Unsupported, and stops the
-	// idle clients on this host. It is for starting over after a failed measurement, and must not be
-	// called once a planned probe has a run.
+	// Reset starts the exploration over after a failed measurement. It waits for any runs in progress,
+	// and empties the plan and Facts.Unsupported. It also stops the clients that earlier probes have
+	// left for reuse. It must not be called once a planned probe has a run.
 	Reset()
 
 	// PlayNow plays and checks a.Probe exactly as it is given, with the profile that the probe
-	// carries. It does not wait for other probes to finish first. The run does not count for the
-	// plan.
+	// carries. It does not wait for other probes to finish first. The run is not recorded in the plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
-	// Measure plays and checks probes ahead of any planned ones, and returns their runs in the same
-	// order. The runs do not count for the plan. The argument retry is the number of earlier
-	// attempts at this measurement. With each retry, only a quarter as many probes run side by side.
+	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in
+	// the same order. The runs are not recorded in the plan.
+	//
+	// The argument retry is the number of earlier attempts at this measurement. Each retry runs only a
+	// quarter as many probes side by side, to take load off the host.
 	Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error)
 
-	// Start queues the selected probes that still need a run, and returns at once. They run during
-	// the next call of Measure or of a method that runs the plan.
+	// Start queues the selected probes (see Planned.Selected) that still need a run, and returns at
+	// once. The probes run during a later call of Measure, RunWhile, RunAll or RunInBudget.
 	Start()
-	// RunWhile runs the plan for as long as the function busy returns true for some probe. The
-	// function must return false for a probe that is neither queued nor running.
+	// RunWhile runs the plan for as long as the given function returns true for some planned probe.
+	// That function must return false for a probe that is neither queued nor running.
 	RunWhile(ctx context.Context, busy func(Planned) bool) error
 	// RunAll runs the plan until every selected probe is decided (see Planned.Decided), and every
 	// finding has been confirmed by the repeated runs that it needs.
@@ -83,11 +87,12 @@ type Explorer interface {
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 
-	// Workers returns how many probes run side by side, on all hosts together. The placement says
-	// which of their clients get new processes.
+	// Workers returns how many probes may run side by side, on all hosts together. The argument says
+	// whether the probes start new processes for their clients, or reuse processes.
 	Workers(at executor.Placement) int
-	// RampUp lets many probes start at once; without it, their number grows gradually. A workload
-	// calls it if its probes cost little, or if its Player is isolated (see Player.Isolated).
+	// RampUp lets many probes start at once. Without it, their number grows gradually. A workload
+	// calls RampUp if its probes put little load on the host, or if its Player itself holds probes
+	// back while the host is busy (see Player.Isolated).
 	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)
@@ -107,7 +112,7 @@ type Planned interface {
 	// Result returns the run that represents the probe, or nil if there is none yet. A run with a
 	// violation is preferred to a run without one.
 	Result() *executor.Result
-	// Is reports whether the probe has a Result with the given status.
+	// Is reports whether the method Result returns a run that has the given status.
 	Is(executor.ProbeStatus) bool
 	// Optional reports whether the user's selection leaves the probe out. An optional probe may still
 	// run in order to shrink a finding.
@@ -119,8 +124,8 @@ type Planned interface {
 	Selected() bool
 }
 
-// Attempts is how often a measurement is made before it is given up, for example because the host
-// keeps stalling.
+// Attempts is the greatest number of times that a measurement is tried. An attempt may fail because
+// the host stalls, for example.
 const Attempts = 3
 
 // Simulated reports whether the probes run in the simulator, where a repeated run has the same result.
@@ -139,13 +144,12 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 	return kept
 }
 
-// NoteNoRequests records that a lock's races were not tested, if the run r has no requests. The run
-// must be one without faults. Faults are aimed at requests to a server, or at system calls on
-// files, which count as requests. If neither were seen, no fault can provoke a race.
+// NoteNoRequests adds a note for the user if r, a run without faults, has no requests. The note says
+// that races in the lock were not tested. A fault provokes a race by hitting a chosen request, so it
+// needs a request to aim at. System calls on files count as requests too.
 //
 // dir is the name by which the user knows the directory that the clients share. ownProcess says
-// whether the lock runs in a process of its own. Calls on files can be traced only in such a
-// process.
+// whether the lock runs in a process of its own. System calls can be traced only in such a process.
 func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess bool) {
 	if len(r.Requests) > 0 || e.Simulated() {
 		return

@@ -30,7 +30,7 @@ const (
 	maxDuration = 30 * 24 * time.Hour
 )
 
-// Validate makes the checks of a scenario that do not depend on its subject. It does not check that
+// Validate checks a scenario as far as that is possible without its subject. It does not check that
 // the subject and the backend exist, because a saved scenario may name a subject or a backend that
 // this executable does not include.
 func (s Scenario) Validate() error {
@@ -63,7 +63,8 @@ func (s Scenario) Validate() error {
 	return faultplan.Validate(s.Plan, faultplan.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
-// validateTimes checks the scenario's own lease settings and the lengths of its phases.
+// validateTimes checks the lengths of the phases, and the default lease settings such as s.TTL.
+// validateLeases checks the settings of individual clients.
 func (s Scenario) validateTimes() error {
 	ttl := s.TTL.D()
 	switch {
@@ -138,7 +139,8 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 
 // validateProbe checks s.Probe, and that the rest of the scenario suits s.Kind.
 func (s Scenario) validateProbe() error {
-	// Each of these kinds suits only one sort of subject. A further kind of probe may suit any subject.
+	// For these kinds, the subject determines which one is right: a library needs KindLibrary, for
+	// example. The kind of any other workload is not compared with the subject.
 	builtIn := []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks}
 	switch {
 	case !s.Kind.IsProbe() && s.Probe != nil:

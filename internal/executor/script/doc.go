@@ -4,19 +4,21 @@
 // A [Probe] consists of these parts:
 //
 //   - A [Script] says which calls the clients make. Most scripts are a [Sequence] of calls, such as
-//     "A.acquire+B.wait+A.release". Sequences are generated from a state machine of a correct lock,
-//     which this package calls the model. A few scripts are written by hand.
+//     "A.acquire+B.wait+A.release". Sequences are generated from a state machine of a correct lock.
+//     In this package, "the model" is that state machine, and not a model of a published lock.
+//     A few scripts are written by hand.
 //   - A fault, if there is one, begins in the last call of a sequence. That call is the probe's [Step].
 //   - A [Reaction] says what the clients do while the fault lasts.
 //   - A continuation is a second, short Sequence, whose calls are made after the fault.
 //
-// A probe has three clients. The victim is under test, and is the only client that faults hit. The
-// contender competes with the victim for the lock, and the observer tries the lock to see whether
-// it is taken.
+// A probe has three clients. The victim is under test: a fault hits either the victim or the store.
+// The contender competes with the victim for the lock, and the observer tries the lock to see
+// whether it is taken.
 //
 // The threads that make the calls of a sequence are called holders, even while they do not hold the
-// lock. A and A2 are two threads of the victim, B is the contender, and C is the observer. A probe
-// has two locks. The first lock is the one under test, and only A may take the second.
+// lock. A and A2 are two threads of the victim, B is the contender, and C is the observer.
+//
+// A probe has two locks. The first lock is the one under test. Only A may take the second lock.
 //
 // Begin reading at Probe in probe.go. calls.go has the calls and the model, generate.go builds
 // sequences from the calls, and faults.go says which faults and reactions each step gets.

@@ -9,8 +9,8 @@
 //
 // # Terms
 //
-// Clients are numbered from 0, and are named c0, c1 and so on. In a probe, client 0 is the victim,
-// which is the only client that the probe's faults hit.
+// Clients are numbered from 0, and are named c0, c1 and so on. In a probe, client 0 is the victim. A
+// probe's fault hits either the victim or the store.
 //
 // True time is the time since the creation of the world, on a clock that no fault affects. Local
 // time is a reading of a client's own clock, which does not start at 0 with the world, and may run
@@ -35,7 +35,7 @@
 // incarnation is one life of the client, from a start to the next crash, and is the client's
 // [Machine].
 //
-// An incarnation of a program normally has a child process to itself. Some programs can serve many
-// clients from one process. An incarnation of such a program may instead have a place, called a
-// seat, in a process that several worlds share; see pool.go.
+// An incarnation of a program normally has a child process to itself. But some programs can serve
+// many clients from one process, which several worlds then share. An incarnation's place in such a
+// process is called its seat; see pool.go.
 package world

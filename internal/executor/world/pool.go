@@ -19,27 +19,29 @@ type pool struct {
 	mu sync.Mutex
 	// hosts has the processes that are not retired.
 	hosts []*sharedProcess
-	// running counts the goroutines that are killing retired processes.
+	// The field running counts the goroutines that are killing retired processes.
 	running sync.WaitGroup
 }
 
-// A lane determines which clients may share a process: only clients with equal lanes do. Clients
-// that compete for one lock are always in different lanes. The reason is that a lock's code may
-// keep state for a whole process, so two clients in one process would not behave as they do on
-// separate hosts.
+// A lane is the key by which the pool chooses a process for a client. Only clients with equal lanes
+// share a process.
+//
+// Clients that compete for one lock are always in different lanes. A lock's code may keep state for
+// a whole process, so in one process they would not behave as they do on separate hosts.
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// successor flips each time that client 0 starts again after a crash. The new incarnation thus
-	// avoids the process in which the crashed incarnation may have left state behind.
+	// The field successor makes client 0, the victim of a probe, alternate between two lanes. A crash
+	// of a client does not kill a shared process, and so may leave state behind in it. The field flips
+	// at each restart, so that the new incarnation does not find that state.
 	successor bool
 	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
 	// affect every client in the process, so the process hosts only one client at a time.
 	alone bool
 	// fakeClock is set if the process needs a wall clock that can be set.
 	fakeClock bool
-	// probe is the name of the probe that the client will run. It is only recorded, and is ignored
-	// when lanes are compared.
+	// probe is the name of the probe that the client will run. It is not part of the key: pool.join
+	// only adds the name to sharedProcess.served.
 	probe string
 }
 
@@ -122,7 +124,8 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 	s := &seat{Channel: h.shared.Open(), host: h, earlier: slices.Clip(h.served)}
 	h.seats++
 	h.served = append(h.served, probe)
-	// The world must keep its proxies open for as long as the process lives; see Live.Close.
+	// The process may go on connecting to the world's proxies after the client has left. So the world
+	// must keep its proxies open for as long as the process lives; see Live.Close.
 	if !slices.Contains(h.runs, l) {
 		l.hosted.Add(1)
 		h.runs = append(h.runs, l)
@@ -136,7 +139,7 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 	exclude := l.stalls.Include(h.stalls)
 	s.leave = sync.OnceFunc(func() {
 		exclude()
-		// If the run has failed, the process may hang, so it must get no more clients.
+		// If the run has failed, the process may be stuck, so give it no more clients.
 		failed := l.Failed()
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -22,12 +22,11 @@ import (
 // application. It also remembers the pauses and the clock faults that are in effect, so that a
 // fault which outlasts one process can be applied to the next.
 type programState struct {
-	// described has the command and the capabilities of the client's program. It is nil if the
-	// subject is not a program.
+	// The field described is the description of the client's program: its command and its
+	// capabilities. It is nil if the subject is not a program.
 	described *subjects.Program
-	// fakeClock is set, before the process starts, if a fault may offset the client's wall clock.
-	// The process then runs under libfaketime, unless the program can offset its clock by itself.
-	// If fakeClock is not set, the process runs without libfaketime.
+	// fakeClock is set if a fault may offset the client's wall clock. It must be set before the
+	// process starts, because clockEnv uses it to decide whether the process needs libfaketime.
 	fakeClock bool
 	// lane selects the shared process in which the client's next incarnation runs; see pool.go. It
 	// has no effect if the client does not share a process.
@@ -41,7 +40,7 @@ type programState struct {
 	// client sends the messages of the subject protocol to the latest process. It is nil for an
 	// application.
 	client *program.Client
-	// earlier names the probes that the process served before the current probe.
+	// The field earlier names the previous probes that have run in the same process.
 	earlier []string
 	// stops is the number of pause faults in effect. The client is paused while it is positive.
 	stops int
@@ -97,8 +96,8 @@ func (p *programState) resume() {
 }
 
 // clockError returns nil if AddOffset is known to change the wall clock of the client's program.
-// Otherwise the error gives the reason and the remedy, and wraps errors.ErrUnsupported. The first
-// call for a subject may start the program once more to find out.
+// Otherwise the error gives the reason and the remedy, and wraps errors.ErrUnsupported. To find out,
+// the first call for a subject may start an extra process of the program.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
@@ -153,8 +152,7 @@ func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM
 // AddOffset implements live.ClockFaults.
 func (p *programState) AddOffset(d time.Duration) { p.addSkew(protocol.ClockSkew{Wall: int64(d)}) }
 
-// addSkew adds its argument to the client's clock skew, and passes the sum on to libfaketime and to
-// the program. A program that cannot set its own clock is not sent the sum.
+// addSkew adds its argument to the client's clock skew, and applies the new total.
 func (p *programState) addSkew(by protocol.ClockSkew) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -164,6 +162,7 @@ func (p *programState) addSkew(by protocol.ClockSkew) {
 		p.wallErr = cmp.Or(p.wallErr, p.wall.Set(time.Duration(p.skew.Wall)))
 	}
 	if p.client != nil {
+		// SetClock does nothing if the program cannot set its own clock.
 		p.client.SetClock(p.skew)
 	}
 }

@@ -36,9 +36,9 @@ type Server struct {
 // because its server did not start in time.
 var ErrOpen = errors.New("cannot open backend")
 
-// OpenServer opens the backend that the scenario names, with a new namespace for the data. It
-// passes the backend's name and the argument kinds to backend.Find. OpenServer returns an error if
-// the subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
+// OpenServer opens the backend that the scenario names, with a new namespace for the data. The last
+// argument lists the available backends; see backend.Find. OpenServer returns an error if the
+// subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
 func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
 	switch {
@@ -99,12 +99,9 @@ func errNeedsStore(s scenario.Scenario) error {
 		s.Subject, s.Backend)
 }
 
-// rawStore converts its argument store to a subject.RawStore, which adds unconditional writes to
-// lock.Store. The argument is nil if the backend has no Store.
-//
-// rawStore returns an error if the subject needs a kind of write that the store lacks. If the store
-// lacks unconditional writes and the subject does not need them, rawStore succeeds, and an
-// unconditional write to the result fails.
+// rawStore returns the given store as a subject.RawStore, which adds unconditional writes to
+// lock.Store. The given store is nil if the backend has no Store. rawStore returns an error if the
+// subject needs a kind of write that the store lacks.
 func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (subject.RawStore, error) {
 	if store == nil {
 		if !tested.RealServer {
@@ -122,6 +119,7 @@ func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (s
 	if tested.Raw {
 		return nil, fmt.Errorf("backend %s has no unconditional writes, which subject %s needs", s.Backend, s.Subject)
 	}
+	// The store has no unconditional writes, and the subject needs none. Any such write will fail.
 	return subjects.CASOnly(store), nil
 }
 

@@ -56,15 +56,14 @@ type FailoverConfig struct {
 	Parallel int
 }
 
-// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. It leaves
-// time for the default number of samples. Those samples need at least eight batches of locks, and
-// each batch takes two to three times the ttl.
+// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. That is
+// enough for eight batches of locks, which take two to three ttls each. Eight batches of maxParallel
+// locks give the default number of samples.
 const DefaultFailoverTTLs = 24
 
-// minParallel and maxParallel bound the default of FailoverConfig.Parallel. With this maximum, the
-// default number of samples takes at least eight batches. Several batches are needed because some
-// libraries renew all their locks at once. A failure then hits all locks of one batch at the same
-// point between two renewals, and their samples are nearly the same.
+// minParallel and maxParallel bound the default of FailoverConfig.Parallel. The maximum spreads the
+// default number of samples over at least eight batches. One large batch would not do, because some
+// libraries renew all their locks at once. All samples of a batch are then nearly the same.
 const minParallel, maxParallel = 5, DefaultSamples / 8
 
 // Validate checks c without starting a server.
@@ -138,8 +137,8 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
 				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
-				// newFailer may have seen overlaps while it tested the lock. That test has no cell
-				// of its own, so the first cell reports the overlaps.
+				// newFailer may have seen overlaps while it found out whether the lock renews its leases.
+				// Those overlaps belong to no cell, so the first cell reports them.
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
@@ -227,14 +226,15 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	return f, err
 }
 
-// parallel returns how many locks a batch can have without overloading the server, but at least
-// minParallel and at most limit. It estimates the cost of one lock with a holder and a waiter: in
-// each renewal interval, the server does as much work as for two acquires and two releases.
+// The method parallel returns how many locks a batch can have without overloading the server. The
+// result is at least minParallel and at most limit.
 func (s *session) parallel(limit int) (int, error) {
 	cycle, err := s.cycleTime(2 * warmUpCycles)
 	if err != nil {
 		return 0, err
 	}
+	// A cycle is an acquire and a release. Assume that a lock, with its holder and its waiter, costs
+	// the server as much as two cycles in each renewal interval.
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 
@@ -249,14 +249,15 @@ func (s *session) canInject(f fault.Effect) error {
 }
 
 // measure takes the samples of one cell, and adds them to t. It sets up a batch of locks, makes the
-// holder fail, and repeats until there are enough samples or the time is up. faults are the
-// background faults.
+// holder fail, and repeats until there are enough samples or the time is up. The plan in the second
+// argument has the background faults.
 //
-// A recurring partition of the waiter needs special care. If it recurred on a fixed schedule, few
-// failures would coincide with it, because a failure follows the setup of a batch, and the setup
-// waits until any partition is over. So the waiter's partitions start anew with each failure. Their
-// period is divided into PartitionPeriod parts, and each batch fails in the next part.
+// A background partition recurs, in a period that is PartitionPeriod times as long as the partition.
+// Each batch fails in a different part of that period, so that some failures happen while the waiter
+// is cut off.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
+	// The waiter gets no partitions yet. The setup of a batch would wait until a partition was over,
+	// so few failures would coincide with one.
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
 	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
@@ -289,14 +290,15 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 		b, err := f.newBatch(holder, waiter, n, limit)
 		if err == nil {
 			if f.renews {
-				// Fail each batch at a different point in the renewal interval, because a library
-				// may renew all locks of a batch at once.
+				// Make the holder fail at a different point between two renewals in each batch. A library
+				// may renew all its locks at once, so one batch may cover only one point.
 				slot := f.RenewEvery / time.Duration(batches)
 				b.settle()
 				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
 			}
 			stop := func() error { return nil }
 			if partition > 0 {
+				// Start the waiter's partitions, at a point in this batch's part of the period.
 				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
 				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
 			}
@@ -355,11 +357,12 @@ func (b *batch) kept() []bool {
 	return kept
 }
 
-// takeOver waits until the waiter has taken over the locks after a failure, and then calls heal to
-// end the failure. The slice kept says which locks the holder still had just before the failure,
-// and the argument began is the time of the failure. For each of those locks, takeOver adds to t
-// the time from the failure until the waiter's grant. It returns the number of locks that the
-// holder had lost before the failure.
+// takeOver waits until the waiter has taken over the locks after a failure, and adds the time of
+// each failover to t. It then calls the function heal to end the failure. It returns the number of
+// locks that give no sample, because the holder had lost them before the failure.
+//
+// The first argument says which locks the holder still had just before the failure. The second is
+// the time of the failure.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))
@@ -368,9 +371,9 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 		switch at := b.awaited[i].Times().Granted; {
 		case granted && at >= began:
 			t.add(at - began)
-			// Ask the old holder whether it still holds the lock, because a yes makes the history
-			// show an overlap. Do not wait for the answer here, because the holder may be unable to
-			// answer until the failure has ended.
+			// Ask the old holder whether it still holds the lock. If it says yes, the history shows an
+			// overlap. Do not wait for the answer here, because the holder may be unable to answer until
+			// the failure has ended.
 			checks[i] = b.Go(func() { b.held[i].Check(2 * b.limit) })
 		case granted || !kept[i]:
 			notKept.Add(1)
@@ -387,9 +390,10 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 	return int(notKept.Load()), err
 }
 
-// watch measures the cell of NoFailure. It lets a healthy holder keep a batch of locks for the
-// duration span. It then adds a metric to t: the number of lost locks per hour of holding, with a
-// confidence interval. limit is how long to wait for one call of a client.
+// watch measures the cell of NoFailure. It lets a healthy holder keep a batch of locks for the time
+// given in the first argument. It then adds a metric to t: the number of lost locks per hour of
+// holding, with a confidence interval. The second argument is the time limit for one call of a
+// client.
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {

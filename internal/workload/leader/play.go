@@ -24,9 +24,9 @@ import (
 // the caller must still pass to the checker. replica.Group.Play describes the use of l and the
 // errors.
 //
-// The status of the result is executor.ProbeNotReached if the fault did not fire, and
-// executor.ProbeNoTakeover if no standby took over from a leader that the fault stopped. Otherwise
-// the status is empty.
+// The status of the result is executor.ProbeNotReached if the fault did not fire. It is
+// executor.ProbeNoTakeover if the fault killed the leader or kept it from renewing, and yet no
+// standby took over. Otherwise the status is empty.
 //
 // If the probe has no profile, Play makes the application's first run, and returns the measured
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
@@ -55,8 +55,8 @@ func Play(
 }
 
 // Params returns the parameters with which the history of the probe s.Probe is checked; see
-// replica.Params. If the lease is unknown, the TTL is s.TTL, or the measured time of a takeover if
-// that is longer.
+// replica.Params. If the length of the application's lease is unknown, the TTL in the result is a
+// substitute: s.TTL, or the measured time of a takeover if that is longer.
 func Params(s scenario.Scenario) history.Params {
 	return replica.Params(history.KindLeader, s, max(s.TTL, s.Probe.Profile.Takeover))
 }
@@ -72,7 +72,7 @@ type group struct {
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// The classifier in the field requests decides which requests are work, and which are the lock's.
+	// This classifier decides which requests are work, and which are the lock's requests.
 	requests *classifier
 }
 
@@ -118,11 +118,12 @@ func (g *group) lineOp(_ *replica.Replica, line string) (op history.Op, record b
 	return history.OpOutput, true
 }
 
-// noteRequest records q if it is a unit of work, and dates the unit from when q was sent. It always
-// returns true, which tells package replica not to pass q again. There is no need to wait until the
-// transaction of q commits, because withoutFalseWork removes the unit after a rollback.
+// noteRequest records the request q if it is a unit of work. The time of the unit is when q was
+// sent. noteRequest always returns true, which tells package replica not to pass q again.
 func (g *group) noteRequest(q wire.Request) bool {
 	if g.requests.IsWork(q) {
+		// Do not wait for the transaction of q to commit. After a rollback, withoutFalseWork removes the
+		// unit again.
 		g.Replicas()[q.Client].Note(history.Event{
 			At:     int64(q.Sent),
 			Op:     history.OpWork,
@@ -133,19 +134,20 @@ func (g *group) noteRequest(q wire.Request) bool {
 	return true
 }
 
-// addLeases completes the history of an application with a leader, now that the outcomes of all
-// requests are known. It removes the units of work that were rolled back or were really the lock's
-// requests. It adds events for the grants, renewals and releases of leases. In the first run it also
+// addLeases completes the history of a run, now that the outcomes of all requests are known. Above
+// all, it adds events for the grants, renewals and releases of leases. In the first run it also
 // measures the profile. It returns a set-up error if the replicas turn out to have no leader, or if
 // the measurement shows a mistake in the set-up.
 func (g *group) addLeases(r *executor.Result) error {
 	c := g.requests
+	// Remove the units of work that were rolled back, or were really the lock's requests.
 	r.History = c.withoutFalseWork(r.History, r.Requests)
-	// If the host has stalled for long, leases may have expired, and the work may have changed hands
-	// for that reason. Such a run is no evidence that the replicas take turns. The first run is
-	// examined in spite of stalls, because all later probes depend on it.
+	// Replicas that take turns at the work have no leader. But a long stall of the host can also make
+	// the work change hands, by letting a lease expire. So a run with such a stall proves nothing.
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
+	// Examine the first run even after a stall, because all later probes depend on that run.
 	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
+	// Another sign of taking turns is that a replica did the units that the victim skipped.
 	filled := steady && g.probe.HasFault() && fillsIn(*g.Params(), r.History)
 	if turns || filled {
 		return fmt.Errorf("%w: %w", executor.ErrSetup, ErrTakesTurns)
@@ -155,7 +157,8 @@ func (g *group) addLeases(r *executor.Result) error {
 			return err
 		}
 	}
-	// Any run of a job may be the first to show that the job fails when the lock is held.
+	// Some jobs exit with an error if they find the lock held. The first run may not have shown that,
+	// so look for it in every run.
 	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
 		w.FailsIfHeld = true
 	}
@@ -164,8 +167,9 @@ func (g *group) addLeases(r *executor.Result) error {
 	return nil
 }
 
-// assess notes in r if the probe did not test what it was meant to. Either stalls of the host may
-// have hidden an overlap, or no standby took over although the fault stopped the leader.
+// assess notes in r if the probe did not test what it was meant to. That happens in two ways. Stalls
+// of the host may have hidden an overlap. Or the fault should have caused a takeover, but no standby
+// has worked.
 func (g *group) assess(r *executor.Result) {
 	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }
 	switch {

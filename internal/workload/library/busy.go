@@ -1,8 +1,8 @@
 package library
 
 // This file plays script.VerbBusy, which makes a call while the same client has another call in
-// flight. That shows bugs of libraries with a pool of connections, such as a release that is sent
-// on another connection than the one that holds the lock.
+// flight. The purpose is to find bugs in libraries that have a pool of connections. For example, a
+// library may take the lock on one connection, and send the release on another.
 
 import (
 	"errors"
@@ -16,10 +16,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// whileBusy runs the given function, which makes one call, while the victim has a try of another
-// lock in flight. The request of the try is delayed and occupies its connection, so a pool must use
-// a second connection for the call. The delay is recorded in the history as a fault, because it may
-// make a request time out.
+// whileBusy runs the given function, which makes one call of the victim, while one of the victim's
+// connections is busy. To keep the connection busy, the victim tries another lock, and the request
+// of that try is delayed. A library with a pool must then use a second connection for the call.
 func (p *player) whileBusy(call func()) {
 	// Warm up first, so that the delay does not hit a request of the warm-up.
 	p.warmUp()
@@ -27,6 +26,7 @@ func (p *player) whileBusy(call func()) {
 		return
 	}
 	var delayed, returned atomic.Bool
+	// The delay is recorded in the history as a fault, because it may make a request time out.
 	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Trigger: fault.Trigger{Nth: 1}}, func() {
 		delayed.Store(true)
 		p.Notify()
@@ -39,8 +39,7 @@ func (p *player) whileBusy(call func()) {
 		p.fail(err)
 		return
 	}
-	// Try a lock that has not been used yet. The indexes 0 and 1 are reserved for the sequence's own
-	// calls.
+	// Try a lock that has not been used yet. Locks 0 and 1 are reserved for the calls of the sequence.
 	other := p.startOn(max(2, len(p.locks)), victim, trying)
 	p.await(p.brief(), func() bool { return delayed.Load() || !waiting(other) })
 	p.wasBusy = true
@@ -51,7 +50,8 @@ func (p *player) whileBusy(call func()) {
 		err = end()
 		p.Await(p.Expiry, none(waiting, other))
 		if holding(other) {
-			// Release the other lock, because its lease may occupy the connection that the call needs.
+			// The try was granted. Release that lock, because a library may reserve a connection for as
+			// long as it holds a lock, and the call may be waiting for that connection.
 			other.Call(history.OpRelease)
 		}
 	})
@@ -64,14 +64,14 @@ func (p *player) whileBusy(call func()) {
 	p.release(other)
 }
 
-// awaitOvertaking waits briefly for a call of the victim to return while an earlier request is
-// delayed. The first argument is the time at which the call began, and the second reports whether
-// the call is over. In a client with a single connection or thread, the call cannot return during
-// the delay, so the wait is short. The wait is repeated once if a later request has reached the
-// server, because the call is then making progress.
+// awaitOvertaking waits for a call of the victim to return while an earlier request is delayed. The
+// wait is short, because a client with a single connection or thread cannot return from the call
+// during the delay. The first argument is the time at which the call began, and the second reports
+// whether the call is over.
 func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
 	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {
+		// A later request has reached the server, so the call is making progress. Wait once more.
 		p.Await(timing.Overtake(p.Lease), returned)
 	}
 }

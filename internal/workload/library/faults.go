@@ -42,9 +42,9 @@ func (p *player) arm(f *injection) {
 	p.fail(err)
 }
 
-// disarm gives up on a first fault that is armed and has not fired, because its request never came.
-// It removes both faults, and halts the player, since the rest of the script would test nothing
-// new.
+// disarm gives up on the probe if its first fault is armed but has not fired, which means that the
+// request at which the fault is aimed never came. disarm then removes both faults. It also halts the
+// player, because the rest of the script would test nothing new.
 func (p *player) disarm() {
 	if !p.first.armed() || p.first.fired() {
 		return
@@ -72,8 +72,8 @@ func (p *player) endFault(f *injection) {
 		p.crashed = true
 		p.cold = true
 	}
-	// Query the leases at once. A holder whose lease has ended during the fault may believe in it
-	// only for a moment, until its library has caught up.
+	// Ask the holders at once whether their leases are valid. If a lease has ended during the fault,
+	// the library may wrongly call it valid for only a moment, which a later query would miss.
 	p.nextQuery = 0
 	p.queryLeases()
 }
@@ -85,14 +85,13 @@ func (p *player) heal() {
 	}
 }
 
-// crash kills the process of a role, and starts a new one. The new process of the contender or the
-// observer is warmed up at once. The victim's warm-up is put off until its next acquire. It would
-// otherwise delay a script that is timing the expiry of the victim's old lease.
+// crash kills the process of the client with the given role, and starts a new process.
 func (p *player) crash(role int) {
 	if p.halted() {
 		return
 	}
 	if role != victim {
+		// Restart also warms up the new process.
 		p.fail(p.Restart(0, role))
 		return
 	}
@@ -102,5 +101,7 @@ func (p *player) crash(role int) {
 	}
 	p.fail(err)
 	p.crashed = true
+	// Put off the victim's warm-up until its next acquire. A warm-up now would delay a script that is
+	// timing the expiry of the victim's old lease.
 	p.cold = true
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// These are values of executor.Result.Cause. The list is not complete, because describeOverwrite
-// builds further texts from parts. CauseOverwritten and CauseLateRemoval are two of the texts that
-// describeOverwrite builds. They have names so that other packages can compare a cause with them.
+// These are some of the values of executor.Result.Cause. describeOverwrite builds further values
+// from parts. Two of the values that it builds are listed here too, so that other packages can
+// compare a cause with them: CauseOverwritten and CauseLateRemoval.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
@@ -44,9 +44,9 @@ const (
 //	next holder                                  -- writes the record -- holds
 func cause(r *executor.Result, writes []sim.Write) string {
 	p := r.Violated()
-	// The writes explain nothing if the store broke its own guarantees, because such a store
-	// changes records without a write. They also explain nothing for a semaphore, where a second
-	// holder is normal.
+	// The writes explain nothing if the store broke its own guarantees, because such a store changes
+	// records without a write. They also explain nothing for a semaphore, where a second holder is
+	// normal.
 	traceable := len(writes) > 0 && !r.Params.StoreContractBroken && r.Params.Promises.Holders <= 1
 	if !traceable || p == nil || p.Name != verdict.MutualExclusion {
 		return ""
@@ -58,22 +58,22 @@ func cause(r *executor.Result, writes []sim.Write) string {
 	}
 	first, second := grants[0], grants[len(grants)-1]
 	if r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
-		// Give up in two cases. Either the overlap did not begin with a grant, but when an ended
-		// lease became valid again. Or both grants belong to one client, so that their writes
-		// cannot be told apart.
+		// Give up if the overlap did not begin with a grant, but when an ended lease became valid again.
+		// Also give up if both grants belong to one client, because the writes of the two acquires
+		// cannot then be told apart.
 		return ""
 	}
 	if end := slices.IndexFunc(writes, func(w sim.Write) bool { return int64(w.At) > p.At }); end >= 0 {
 		writes = writes[:end]
 	}
-	// Find the write with which each client acquired the lock. The slice wrote gets the index of
-	// each such write. The index is -1 for a client that wrote only to other keys, or only after
-	// its grant.
+	// For each of the two clients, find the index of the write with which it acquired the lock. The
+	// index is -1 if the client did not write to the lock's record during its acquire.
 	var wrote []int
 	for _, grant := range []int{first, second} {
 		e := &r.History[grant]
 		invoked := invokeOf(r.History, grant)
 		if !slices.ContainsFunc(writes, func(w sim.Write) bool { return w.Client == e.Client && int64(w.At) >= invoked }) {
+			// The client has written nothing at all, to any key, since its acquire began.
 			return CauseNoWrite
 		}
 		wrote = append(wrote, lastWrite(writes, p.Lock, e.Client, invoked, e.At))
@@ -90,26 +90,25 @@ func cause(r *executor.Result, writes []sim.Write) string {
 // first of the writes is the one with which the holder acquired the lock. The argument took is the
 // write with which the next holder acquired it.
 //
-// The content of a record is not known here. A conditional write may have ended the holder's lease,
-// or may only have added a waiter to the record. So causeAfter blames a write only if no earlier
-// write by another client could be the cause instead.
+// The content of a record is not known here. So a conditional write by another client may have ended
+// the holder's lease, or may only have added a waiter to the record. After such a write, causeAfter
+// cannot be sure of the cause, and often returns "".
 func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	holder := writes[0].Client
 	key := writes[0].Key
 	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
 	// end is the earliest time at which the holder's lease may run out, given its writes so far.
 	end := writes[0].Sent + lease
-	// The slice others collects the changes of the record that may or may not have ended the lease.
-	// Those are the conditional writes of other clients, and any expiry of the record in the store
-	// before the lease could have run out.
+	// Collect the changes of the record that may or may not have ended the lease. Such a change is a
+	// conditional write of another client, or an expiry in the store before the time in end.
 	var others []sim.Write
 	found := "" // the cause so far; a later change of the record may put it in doubt again
 	for i, w := range writes {
 		switch {
 		case w.Client == holder && w.Kind != sim.Removal:
 			if w.Sent < writes[0].Sent && w.Kind == sim.Conditional {
-				// This write was sent before the holder's acquire and arrived after it, so it may
-				// be the release of an earlier grant.
+				// This write was sent before the one with which the holder acquired the lock, but was
+				// applied after it. It may be the release of an earlier grant, so give up.
 				return ""
 			}
 			// Any other write of the holder counts as a renewal, whatever its key, because a lock
@@ -120,8 +119,8 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 		case w.Client == fault.Store && w.At >= end:
 			return CauseStoreExpired
 		case w.Client != fault.Store && w.Kind != sim.Conditional:
-			// A client removed the record, or wrote over it without a condition. That ends the
-			// lease, unless an earlier change has ended it already.
+			// A client removed the record, or wrote over it without a condition. That write is the cause,
+			// unless an earlier change may have ended the lease already.
 			if len(others) > 0 {
 				return found
 			}
@@ -140,9 +139,8 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			// to blame for still relying on the lease.
 			return overstayed(r, holder, end)
 		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }):
-			// The lease was still running, and only the next holder has changed the record. The
-			// next holder's earlier writes do not matter, because they may only have put it in the
-			// queue of waiters.
+			// The lease was still running, and only the next holder has changed the record. So the next
+			// holder took the lock too early. Its earlier writes do not change that conclusion.
 			others = append(others, w)
 			found = CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1]:
@@ -174,9 +172,9 @@ func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	return found
 }
 
-// grantedBy reports whether the client that made the write w was granted the lock after w and
-// before the given time. Until that grant, w may only have put the client in the queue of waiters.
-// A release by another client may then be a legitimate hand-off, and not the cause of a violation.
+// grantedBy reports whether the client that made the write w was granted the lock after w and before
+// the given time. The write alone does not make its client the holder, because it may only have put
+// the client in the queue of waiters.
 func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	return slices.ContainsFunc(h, func(e history.Event) bool {
 		isGrant := e.Op == history.OpAcquire && e.Phase == history.OK
@@ -186,10 +184,8 @@ func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	})
 }
 
-// releasing reports whether the write w is certainly part of the release of an exclusive lease.
-// That is so if, when w was sent, its client had such a release in progress and no acquire of the
-// same lock. The result is false for a late write, which is one that the store applied after its
-// caller had given up or crashed.
+// releasing reports whether the write w is certainly part of the release of an exclusive lease. When
+// w was sent, its client must have had such a release in progress, and no acquire of the same lock.
 func releasing(h history.Events, w sim.Write) bool {
 	// Replay the client's events up to the time at which w was sent.
 	release := false // whether a writer's release is in progress
@@ -211,12 +207,13 @@ func releasing(h history.Events, w sim.Write) bool {
 			acquires--
 		}
 	}
+	// A late write does not count. The store applied it after its caller had given up or crashed.
 	return release && acquires == 0 && !w.Late
 }
 
 // describeOverwrite returns the cause for w, a removal or an unconditional write that destroyed the
-// holder's record. The argument holder is the index of the holder, and the argument second is the
-// index of the next holder.
+// holder's record. The other two arguments are the client numbers of the holder and of the next
+// holder.
 func describeOverwrite(w sim.Write, holder, second int) string {
 	who := "a third client"
 	switch w.Client {

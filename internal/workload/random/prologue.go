@@ -43,8 +43,8 @@ func (g *generator) acquireTimeout() time.Duration { return limits.StartupTime +
 // workload.
 //
 // The first result reports whether c0 was granted the lock for the long hold. If not, both clients
-// start the random workload at once. The second result reports whether c0 got that grant without
-// sending anything through its proxy.
+// start the random workload at once. The second result reports whether c0 has bypassed its proxy: it
+// released the lock and acquired it again without sending anything through the proxy.
 func (g *generator) playPrologue() (holds, bypassed bool) {
 	name := g.locks[0]
 	limit := g.acquireTimeout()
@@ -113,20 +113,21 @@ func (g *generator) workAfter(client int, part func(*worker)) {
 }
 
 // holdLong is c0's part in the prologue. c0 holds g, its grant of lock 0, until the long hold is
-// over or a fault ends the lease. If the lease has ended and Prologue.ReleaseFor is not zero, c0
-// releases the lease late (see releaseLate). Otherwise c0 releases it at once.
+// over or a fault ends the lease. c0 then releases g, at once or in releaseLate.
 func (w *worker) holdLong(g *call.Grant) {
 	p := w.scenario.Prologue
 	until := max(w.Now()+p.HoldFor.D(), p.HoldEnd())
 	w.hold(g, 0, until-w.Now())
 	kept := !w.ended(g)
 	if !kept && p.ReleaseFor > 0 {
+		// The lease has ended, and the prologue includes a late release (step 5).
 		w.releaseLate(g, until, until+p.ReleaseFor.D())
 		return
 	}
 	w.release(g)
 	if kept && w.promises.RenewalOff && w.workload.Abandon > 0 {
-		// No fault has ended the lease, so bring about an expiry in another way.
+		// No fault has ended the lease. The lock can turn renewal off, and the workload allows a client
+		// to abandon a lease, so bring about an expiry in that way.
 		w.letExpire()
 	}
 }
@@ -134,26 +135,25 @@ func (w *worker) holdLong(g *call.Grant) {
 // releaseLate releases g, a lease of lock 0 that has already ended. That tests that a late release
 // does not free the lock of the next holder.
 //
-// The arguments from and to are true times. The first is the end of the fault that cut c0 off, and
-// the second is a deadline. releaseLate releases just after another client has been granted the
-// lock, or at the deadline if no client has been.
+// releaseLate waits until another client has been granted the lock, and then releases g. The
+// second argument is the end of the fault that cut c0 off. The third is the time at which c0
+// releases g even without a new holder. Both are true times.
 //
-// Afterwards c0 tries to acquire the lock. If the release has wrongly freed the lock, the try
-// succeeds, and the history shows two holders. The wait before the release also tests the loss
-// signal. If the lock has not signaled the loss by the end of that wait, the checker can tell that
-// the signal is overdue.
+// The wait also tests the loss signal. If the lock has not signaled the loss by the time of the
+// release, the checker can tell that the signal is late.
 func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	// Wait for the end of the fault, and then give the client time to reconnect.
 	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil {
 		return
 	}
-	// Set the flag overdue, and wait until a new holder clears it in worker.use.
+	// Wait for a new holder. The next client that is granted the lock clears w.overdue, in worker.use.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return
 		}
 	}
 	w.release(g)
+	// If the release has wrongly freed the lock, this try succeeds, and the history shows two holders.
 	if next := w.acquire(0, subject.Options{Try: true}); next != nil {
 		w.hold(next, 0, w.ttl/4)
 		w.release(next)

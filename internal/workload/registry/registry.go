@@ -13,8 +13,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 )
 
-// all returns the workloads. A subject gets the first one that takes it. Every subject is taken by
-// tasks, leader or library, so a new workload must be listed before those.
+// The function all returns the workloads. A subject gets the first one whose method Takes accepts
+// it. The workloads tasks, leader and library together accept every subject, so a new workload must
+// be listed before them.
 func all() []workload.Workload {
 	return []workload.Workload{
 		tasks.Workload{},
@@ -33,8 +34,9 @@ func ForSubject(subject subjects.Subject) workload.Workload {
 	panic("no workload takes the subject " + subject.Name)
 }
 
-// ForKind returns the Namer for runs of the given kind. A history that was recorded by another tool
-// may have a kind that no workload has; its failures get the default names.
+// ForKind returns the Namer, which names failures, for runs of the given kind. If no workload has
+// that kind, the Namer gives default names. That can happen with a history that another tool has
+// recorded.
 func ForKind(kind history.Kind) workload.Namer {
 	if w := find(kind); w != nil {
 		return w

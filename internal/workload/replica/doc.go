@@ -26,18 +26,20 @@
 //
 // # Probes
 //
-// Nothing is known about a new application, so its first run has no fault and only measures: how long
-// a replica needs to start, how often it works, which requests are the lock's, and so on. The
+// Nothing is known about a new application, so its first run has no fault and only measures. For
+// example, it measures how long a replica needs to start, and how often the replica works. The
 // measurements are called the profile (history.Profile). Most of them are in the profile's field
-// Work. Every later probe carries the profile, and derives the lengths of its waits from it. If a run
-// shows that the user's command or flags are wrong, it ends with a set-up error, which wraps
-// executor.ErrSetup and says what to change.
+// Work. Every later probe carries the profile, and derives the lengths of its waits from it.
 //
-// A probe (script.Probe) names a fault, the step at which the fault begins, such as [Server], and a
-// reaction. The reaction selects what else happens while the fault lasts: with [Terminated], for
-// example, the replica also gets SIGTERM. The code that starts the replicas and injects the fault is
-// called the probe's script. Playing a probe yields a result (executor.Result), which has the
-// history, the requests and a status.
+// If a run shows that the user's command or flags are wrong, it ends with a set-up error. That error
+// wraps executor.ErrSetup and says what to change.
+//
+// A probe (script.Probe) names a fault, a step and a reaction. The step says where the fault begins:
+// in the step [Server], for example, the fault hits the server and not a replica. The reaction
+// selects what else happens while the fault lasts: with [Terminated], for example, the replica also
+// gets SIGTERM. The code that starts the replicas and injects the fault is called the probe's
+// script. Playing a probe yields a result (executor.Result), which has the history, the requests and
+// a status.
 //
 // A fault has an effect, such as a crash or a delayed reply. It begins either when the script injects
 // it, or at a later request that the fault's trigger selects. A trigger may be limited to a class of
@@ -45,7 +47,8 @@
 //
 // The three replicas have the roles of package script. Replica 0 is the victim, which the fault hits.
 // Replica 1 is the contender, which competes with the victim for the lock. Replica 2 is the observer,
-// which only some probes start. A workload may also choose the victim during the probe.
+// which only some probes start. A workload may instead choose any replica as the victim during the
+// probe.
 //
 // # Files
 //

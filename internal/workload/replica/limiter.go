@@ -42,9 +42,9 @@ const maxMemory = 6 << 30
 func (l *Limiter) Workers(s scenario.Scenario) int {
 	// Many probes can share a CPU, because a probe spends most of its time waiting.
 	const perCPU = 16
-	// If the user names a server by its address, all probes share that server. Unless the command
-	// uses {lock}, which differs for each probe, their replicas would compete for the same lock or
-	// tasks.
+	// If the user names a server by its address, all probes share that server. The replicas of
+	// different probes would then compete for the same lock or tasks. The user can prevent that with
+	// the placeholder {lock} in the command, which becomes a different name in each probe.
 	collide := strings.HasPrefix(s.Backend, backend.TCPPrefix) &&
 		!strings.Contains(strings.Join(s.Application.Command, " "), "{lock}")
 	if collide || l.memory.Load() == 0 {
@@ -55,15 +55,14 @@ func (l *Limiter) Workers(s scenario.Scenario) int {
 
 // admit waits until another probe may start, or until ctx ends. The probe should call started once
 // its replicas are running, and must call done when it ends.
-//
-// At most two probes for each CPU are starting at any time. While the host is busy, admit waits only
-// if two probes for each CPU are already running. Otherwise an unrelated process that keeps the host
-// busy would block all probes.
 func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
 	few := 2 * int32(runtime.GOMAXPROCS(0))
+	// A busy host holds probes back only if two for each CPU are running already. Without that
+	// minimum, an unrelated process that keeps the host busy would block all probes.
 	crowded := func() bool { return l.running.Load() >= few && l.Busy != nil && l.Busy() }
+	// However idle the host is, at most two probes for each CPU may be starting at once.
 	for ctx.Err() == nil && (l.starting.Load() >= few || crowded()) {
 		time.Sleep(100 * time.Millisecond)
 	}

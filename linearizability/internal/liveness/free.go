@@ -31,17 +31,17 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 	return since, holders < p.Permits()
 }
 
-// mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally
-// that is when the holder knew that h had ended. Reentries that returned after the given time are
-// ignored.
+// mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally that
+// is when the holder knew that h had ended. The last argument is the moment that the caller asks
+// about: a reentry that returned later is ignored.
 func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
-	// Many libraries reenter by acquiring, so a reentry may take a new lease if the holder has lost
-	// the lock and nobody else has it. The new lease lasts until the holder gives it up, or until it
-	// expires unrenewed.
+	// In many libraries a reentry is just another acquire. If the holder has lost the lock and nobody
+	// else has it, a reentry then takes a new lease. That lease lasts until the holder gives it up.
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
+			// The library does not renew the new lease, so the lease may expire before that.
 			end = min(end, k.To+p.Expiry)
 		}
 	}
@@ -58,8 +58,8 @@ type releaseQuality int
 const (
 	// notAtAll means that the lock is held, or that a lease may have been left in the store to expire.
 	notAtAll releaseQuality = iota
-	// despiteBriefFaults means that brief faults may have left a lease in the store. They have healed,
-	// so a good lock would have found out what became of its requests, and have removed that lease.
+	// despiteBriefFaults means that brief faults may have left a lease in the store, but have healed.
+	// A good lock would by now have noticed that lease and removed it.
 	despiteBriefFaults
 	// cleanly means that the lock must be free in the store, because no recent request failed or
 	// timed out.
@@ -74,11 +74,12 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	if !isFree {
 		return notAtAll, 0
 	}
-	// A hold, call or fault is recent if it ended after the time expired. Older ones are ignored,
-	// because any lease that they left behind has expired.
+	// Only recent holds, calls and faults matter. Any lease that was left behind more than p.Expiry
+	// before the last hold ended has expired by now.
 	expired := since - p.Expiry
-	// repeatedAt has, for each client that repeated a canceled release, the time of the repetition.
-	// The repetition cleans up after the earlier calls and faults of that client.
+	// If a release was canceled, the client may have called it again. repeatedAt has the time of that
+	// second call, by client. The call removes whatever that client has left in the store, so the
+	// client's earlier calls and faults no longer matter.
 	repeatedAt := map[int]time.Duration{}
 
 	// Every recent hold must have been released, unless another client has taken its place.
@@ -115,8 +116,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
 		case inDoubt || f.Impact() != faulttable.Delays || f.To-f.From >= p.RequestTimeout:
-			// f was brief, but may have made a request fail. The only exception is a delay that is
-			// shorter than the request timeout.
+			// f was brief, but may have made a request fail. The only harmless fault is a delay that is
+			// shorter than the request timeout, and only if no call has failed or been canceled.
 			how = despiteBriefFaults
 		}
 		since = max(since, f.To)
@@ -132,7 +133,7 @@ func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 		if first == nil {
 			first = k
 		}
-		// A repetition that is told "not held" is definite too, because the lease is gone.
+		// If a repeated release fails with "not held", the lease is definitely gone too.
 		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
 		if definite && k.To <= by {
 			last = k

@@ -21,20 +21,15 @@ import (
 //	c0  |=======|-release-|
 //	c1       |-----waits--|<-- HandOff -->|    c1 must have the lock by here
 //
-// An acquire that is given up may have taken the lock without its caller's knowledge. An
-// undisturbed client has HandOff to free the lock again, and only then does the waiter's time limit
-// begin:
+// An acquire that its caller has given up may still have taken the lock. Its client, if undisturbed,
+// has one HandOff to free the lock again. Only then does the waiter's time limit begin:
 //
 //	c0  |--acquire, given up--|<-- HandOff -->|
 //	c1       |-----waits----------------------|<-- HandOff -->|
 //
-// In these cases the lock does not count as free, although no client considers itself the holder:
-//
-//   - after a lease that was not released, until the next grant;
-//   - after an acquire in doubt that its client could not undo (see withdrawnBy), until the next
-//     grant;
-//   - during any acquire of a client with a slow link (see slowLink), because that client may take
-//     the lock and lose it again before it learns of the grant.
+// The check considers only times at which the lock was certainly free. The lock may be taken even
+// though no client considers itself the holder, for example after a lease that was not released.
+// freeTimes has the details.
 func (x *checker) handOff(p *history.Params) verdict.Property {
 	if p.Promises.HandOff == 0 {
 		return notApplicable("not promised: a free lock may be granted late")
@@ -42,9 +37,8 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// This history does not record how many requests its calls sent (see measured). In such a
-		// history, p.Disturbed also lists every stall that is long enough to make a request fail. The
-		// other stalls of the host only extend deadlines, and do not count as faults.
+		// Leave out the stalls of the host that are too short to make a request fail. They only extend
+		// deadlines. In a history without request counts, p.Disturbed has the longer stalls.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -83,11 +77,11 @@ type handOffChecker struct {
 	p *history.Params
 	// limit is how long a free lock may take to reach a waiter; see handOffLimit.
 	limit time.Duration
-	// The field excluded has the intervals in which a client was disturbed, sorted by start. They do
-	// not count toward that client's deadlines.
+	// The field excluded has the intervals in which a client was disturbed or the host stalled, sorted
+	// by start. That time is not counted when a client's wait is timed.
 	excluded []history.Interval
-	// The field faults has the intervals in which a client's requests may have failed. It equals the
-	// field excluded, except that the method handOff may leave out the stalls of the host.
+	// The field faults has the intervals in which a client's requests may have failed. They are the
+	// same as in the field excluded, except that short stalls of the host may be left out.
 	faults []history.Interval
 	// free has the result of freeTimes for each lock, by name.
 	free map[string][]index.Span
@@ -109,9 +103,8 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	case !f.undisturbed(k.Client, k.From, until), slowLink(f.p, k.Client):
 		why = index.ExemptDisturbed
 	}
-	// Visit the free intervals that overlap the wait. Even a wait with an exemption can be a
-	// violation: the time in which its client was disturbed is subtracted, and the rest may still be
-	// too long.
+	// Visit the free intervals that overlap the wait. Do so even if the wait is exempt so far. The
+	// time in which its client was disturbed is subtracted, and the rest may still be too long.
 	times := f.free[k.Lock]
 	first, _ := slices.BinarySearchFunc(times, k.From, func(f index.Span, at time.Duration) int { return cmp.Compare(f.To, at) })
 	for _, free := range times[first:] {
@@ -165,6 +158,8 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 		if t.Op == history.OpAcquire {
 			taken = append(taken, f.mayHold(l, t))
 			if slowLink(f.p, t.Client) {
+				// A client with a slow link may take the lock and lose it again before it learns of the
+				// grant. So the lock may have been taken at any time during the call.
 				taken = append(taken, index.Span{From: t.From, To: t.Finished})
 			}
 		}
@@ -196,19 +191,19 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 // first saw the lease. So the waiter may rightly take over much later than the expiry.
 func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
-	// A disturbed or slow client may have taken the lock long before its acquire returned, and may
-	// even have lost and retaken the lock without knowing. Any other client learns of its grant at
-	// once, so its grant counts from when the acquire returned.
+	// The client may have taken the lock as soon as it sent its request, and have learned of the grant
+	// much later.
 	from := g.Sent
 	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
+		// A client that gets prompt replies learns of its grant at once.
 		from = g.Acquire.To
 	}
-	// A successful release has freed the lock if the lock promises so. Without that promise, the
-	// release counts only if no fault can have kept its request from the store.
+	// A successful release frees the lock. But some locks report success even if the request did not
+	// reach the store (ReleaseProvesNothing). Their release counts only if no fault can have hit it.
 	freed := g.Release.Succeeded() &&
 		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
-	// One release may not be enough if the client may have acquired its own lease again without
-	// knowing, because the client may then have to release the lease more than once.
+	// Do not rely on the release if the client may have acquired the same lease twice without knowing.
+	// Such a lease may need more than one release.
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Span{From: from, To: g.Release.ReturnedAt()}
 	}
@@ -222,18 +217,18 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	return index.Span{From: from, To: f.takenAfter(l, g.Acquire.To)}
 }
 
-// takenAfter returns by when the holders of l at the given time have certainly lost the lock. It
-// finds the first writer that certainly took l after that time, and returns when the writer's
-// acquire returned. It returns index.Never if there is no such writer.
+// takenAfter returns a time by which every client that held l at the given time has certainly lost
+// the lock. That is when the next writer was granted l, counting only the writers that certainly
+// took l after the given time. The result is index.Never if there is no such writer.
 func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(at):] {
 		if g.Mode == history.Shared {
 			continue
 		}
-		// There are two proofs that g took the lock after the given time. One is that its request was
-		// sent later. The other is that the acquire returned more than f.limit later, and its client
-		// got prompt replies during that last f.limit. If such a client had taken the lock earlier, its
-		// acquire would have returned earlier too.
+		// g certainly took the lock after the given time in either of two cases:
+		//   - Its request was sent after that time.
+		//   - Its acquire returned more than f.limit after that time, and its client got prompt
+		//     replies meanwhile. Such a client learns of a grant within f.limit.
 		if from := g.Acquire.To - f.limit; g.Sent > at || from > at && f.responsive(g.Client, from, g.Acquire.Ended) {
 			return g.Acquire.To
 		}
@@ -257,7 +252,8 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	// lock.
 	from := t.From
 	if f.undisturbed(t.Client, t.From, t.Finished) && (!t.Returned() || f.x.measured(t.Ended)) {
-		// An undisturbed acquire that had taken the lock any earlier would have returned a grant.
+		// An undisturbed client learns of a grant within f.limit. This client learned of none, so the
+		// acquire can have taken the lock only in its last f.limit.
 		from = max(t.From, t.Finished-f.limit)
 	}
 	// A client that keeps running undisturbed has f.limit to free what it may have taken.
@@ -266,16 +262,17 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 		f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
 		return index.Span{From: from, To: released}
 	}
-	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or
-	// until a writer takes the lock over. Only a takeover after the client's disturbance counts,
-	// because a write of the acquire may reach the store until the disturbance ends.
+	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or until
+	// a writer takes the lock over. A write of the acquire may still reach the store for as long as
+	// the client is disturbed. So a takeover counts only if it comes after that.
 	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
 
-// responsive reports whether the client got prompt replies during an interval: no fault affected
-// the client, and the server was not slow. The argument from is the start of the interval. The
-// argument at is the event at its end, which is the result of one of the client's calls.
+// responsive reports whether the client got prompt replies during an interval: no fault affected the
+// client, and the server was not slow. The second argument is the time at which the interval begins.
+// The third is not a time, but the index of the event that ends the interval. That event must be the
+// result of one of the client's calls.
 func (f *handOffChecker) responsive(client int, from time.Duration, at int) bool {
 	return f.x.measured(at) && f.undisturbed(client, from, f.x.Events[at].Time())
 }

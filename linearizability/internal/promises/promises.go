@@ -15,8 +15,8 @@ import (
 // A checker is the state of the check of one property. It embeds the index of the history.
 type checker struct {
 	*index.Index
-	// The field pass has the history as a timeline. It provides the helpers that this package shares
-	// with the checks of the default invariants, such as the search for overlapping holds.
+	// The field pass has the history as a timeline. Its methods, such as the search for overlapping
+	// holds, are shared with the packages safety and liveness.
 	pass *timeline.Pass
 	// tally counts the cases of the property. It points to pass.Tally.
 	tally *index.Tally
@@ -46,9 +46,9 @@ func (x *checker) violate(lock string, at, size time.Duration, events []int, for
 // size.
 const first, worst = "first", "worst"
 
-// result returns the result of the check. If violations were recorded, the result describes one of
-// them, and gives the number of all violations. The argument which, "first" or "worst", says how to
-// choose that violation. Otherwise the result is OK, and format and args give its detail.
+// The method result returns the result of the check. If no violation was recorded, the result is OK,
+// and format and args give its detail. Otherwise the result gives the number of violations, and
+// describes one of them. The first argument, "first" or "worst", says which one.
 func (x *checker) result(which, format string, args ...any) verdict.Property {
 	if len(x.violations) == 0 {
 		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf(format, args...)}
@@ -68,10 +68,10 @@ func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
-// ofOneHolder returns a map whose keys are the properties that assume a single holder, and so
-// cannot be checked for a semaphore. A value is true if the lock has nevertheless made a promise
-// whose only purpose is to enable that property. Check reports the property as not applicable in
-// either case, and uses the value only to word the reason.
+// ofOneHolder returns a map whose keys are the properties that assume a single holder, and so cannot
+// be checked for a semaphore. A value says whether the lock has promised that property. It is always
+// false for a property that has no promise of its own. Check uses the value only to choose between
+// the reasons "cannot be checked" and "not promised".
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
 		verdict.ProtectedEffectFenced:   false,

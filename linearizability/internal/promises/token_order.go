@@ -82,13 +82,11 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 				latest = grants[equal]
 			}
 		}
-		// The variable twin is the position in grants[equal:] of a grant that wrongly shares g's token,
-		// or -1.
+		// Look for an earlier grant that has the same token as g, and should not.
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})
-		// The variable downgraded is the token that g's client had as a writer, or 0 if g is not a
-		// downgrade.
+		// If g is a downgrade, OldToken is the token that its client had as a writer. Otherwise it is 0.
 		downgraded := g.Acquire.Result.OldToken
 		switch {
 		case latest != nil && g.Acquire.To < latest.Sent:

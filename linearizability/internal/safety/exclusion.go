@@ -4,8 +4,8 @@ package safety
 // rise, and that a former holder does not act as if it still had the lock.
 //
 // Some overlaps are beyond the control of a lock. For example, a paused client cannot know that its
-// lease has expired if the lock gives it no deadline. Such a hold has an excuse: a time from which
-// it may overlap other holds. Its client is then called a stale holder.
+// lease has expired, unless the lock has told it when the lease ends. Such a hold has an excuse: a
+// time from which it may overlap other holds. Its client is then called a stale holder.
 
 import (
 	"cmp"
@@ -39,8 +39,9 @@ func MutualExclusion(p *timeline.Pass) {
 	for lock := range p.Holds {
 		holds := Holds(p, lock)
 
-		// Count how often the lock was put to the test. For a library, a case is an acquire that found
-		// no permit free. The acquires of a replica are not visible, so each hold is a case.
+		// Count the cases, that is, the chances for the lock to fail. For a library, a case is an
+		// acquire that was in progress while the lock had no room for it. For an application, each hold
+		// is a case, because the acquires of a replica are not visible.
 		cases := len(holds)
 		excess := 0
 		if !p.HasReplicas() {
@@ -79,29 +80,29 @@ func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*ind
 	return found
 }
 
-// Holds returns the holds that must exclude each other, in the order of their start. The argument
-// lock is an index into p.Holds. A lease that had already ended when it was granted is left out,
-// because its client never relied on it. The result also has extra holds, for the times in which a
-// downgrade or a reentry implies that the client had the lock.
+// Holds returns the holds of one lock that must exclude each other, in the order of their start. The
+// second argument is the index of the lock in p.Holds. Besides recorded holds, the result has holds
+// that a downgrade or a reentry implies.
 func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 	for _, h := range p.Holds[lock] {
+		// Leave out a lease that had already ended when it was granted. Its client never relied on it.
 		if !p.Exempts(h.ExpiredWhenGranted(), index.ExemptMayHaveExpired) {
 			holds = append(holds, splitAtReentry(p, h)...)
 		}
 		implied := *h
 		implied.Token = 0
 		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
-			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but
-			// no writer may get in between. So a shared hold fills the gap. It ends early if the lease
-			// may expire during the gap.
+			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but no
+			// writer may get in between. So add a shared hold that fills the gap. If the lease may expire
+			// during the gap, the added hold ends at that expiry.
 			implied.Mode = history.Shared
 			implied.From = h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
 			// The lease had ended, but the reentry succeeded. So the lock claims that the client was the
-			// holder at some instant of the call. That is expressed by a hold that ends before it starts:
-			// timeline.ForModel lets Porcupine choose any instant of such a hold's acquire.
+			// holder at some instant of the call. To say "at some instant", add a hold whose To is before
+			// its From. For such a hold, timeline.ForModel lets Porcupine choose the instant.
 			implied.Acquire = k.Span
 			implied.From, implied.To = k.To, k.From
 			implied.Began = k.Ended
@@ -120,10 +121,10 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 // splitAtReentry splits h wherever a reentry may have taken a new lease after the old lease had
 // expired, and returns the parts in order.
 //
-// When the lock tells a holder that its lease is valid, the hold has no excuse for the time before
-// that answer. But suppose that the lease expires, another client takes and releases the lock, and
-// the first holder then reenters. A later answer "valid" is then true of the new lease only. The
-// split keeps that answer from counting as a claim that the lock was held all along.
+// A holder may ask the lock whether its lease is valid. A yes normally means that the client has had
+// the lock ever since the grant. But suppose that the lease expires, another client takes and
+// releases the lock, and the first client then reenters. A later yes is true of the new lease only.
+// After the split, that answer applies only to the part of h after the reentry.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
@@ -170,14 +171,14 @@ func endedBefore(h *index.Hold, k *index.Call) bool {
 }
 
 // RecordedEnd returns a function that gives the earliest time at which a hold may have ended,
-// without any excuse. For a library, that is the recorded end. The last unit of a replica's work is
-// recorded late, so the replica's hold may have ended earlier. The difference is at most
-// [limits.WorkSlack], plus any time in which the host stalled meanwhile.
+// without any excuse. For a library, that is the recorded end.
 func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	if !p.HasReplicas() {
 		return timeline.OwnEnd
 	}
 	return func(h *index.Hold) time.Duration {
+		// A unit of work is recorded late, so the hold of a replica may have ended before h.To. The
+		// delay is at most WorkSlack, plus any time in which the host stalled meanwhile.
 		end := h.To - limits.WorkSlack
 		for _, s := range slices.Backward(p.Stalls) {
 			if s.From < h.To && s.To > end {
@@ -210,8 +211,9 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
 	}
-	// Without a deadline, the holder cannot know of an expiry. But if the lock told the holder that
-	// its lease was still valid, the excuse begins only with the last such answer.
+	// Without a deadline, the holder cannot know of an expiry, so an expiry is an excuse. But the
+	// excuse does not begin before h.Confirmed, when the lock last told the holder that its lease was
+	// valid.
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
@@ -225,9 +227,9 @@ const lacksCancellation = "a way to cancel work that has already begun"
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
-	// A pause is an excuse only if the replica stops working once it could know of its loss. It must
-	// stop soon after its first request that follows the pause. In any case it must stop within one
-	// ttl of the end of the pause.
+	// A pause is an excuse only if the replica stops working in time afterwards. Its first request
+	// after the pause lets it learn of its loss, so it must stop within ReplicaNotice of that request.
+	// It must also stop within one ttl of the end of the pause.
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
 		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
@@ -236,8 +238,8 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 	}
 
-	// A long stall of the host acts like a pause, but it is unknown when the replica ran again. So
-	// the stall excuses at most the last ttl of the work.
+	// A long stall of the host acts like a pause. But it is unknown when the replica ran again, so the
+	// limits above cannot be applied. Instead, the stall excuses at most the last ttl of the hold.
 	for _, stall := range p.LongStalls() {
 		if stall.Overlaps(h.Acquire.From, h.To) {
 			first = min(first, max(stall.From, h.To-p.TTL))
@@ -289,8 +291,8 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 // describeOverlap returns the symptom for holds that overlap, graded as a violation.
 func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
-	// If the lock told an earlier holder during the overlap that its lease was valid, cite that
-	// answer, because it is the reason why the hold has no excuse.
+	// The lock may have told an earlier holder during the overlap that its lease was still valid. Add
+	// that answer to the symptom's events, because it is why an expiry does not excuse the hold.
 	for _, h := range overlap {
 		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At {
 			s.Events = append(s.Events, h.Confirmation)
@@ -300,9 +302,9 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		return s
 	}
 
-	// The replica that began to work first is usually the stale holder. But if a fault hit the second
-	// replica just before its work, the roles are reversed. The second replica then had the lock
-	// first, was delayed, and worked only after its successor had begun.
+	// The replica that began to work first is usually the stale holder. But a fault may have hit the
+	// other replica just before its work. That replica is then taken for the stale holder: it had the
+	// lock first, but the fault delayed its work until its successor had begun.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
@@ -333,8 +335,8 @@ func tokensRise(p *timeline.Pass) {
 		before := len(p.Symptoms)
 		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
 		for i, h := range holds {
-			// If a reentry may have taken a new lease, keep only the part of the hold before that
-			// reentry, because a reentry that takes a new lease reports no token.
+			// A reentry may take a new lease, but reports no token for it. So h.Token is known to be right
+			// only for the part of the hold before such a reentry.
 			holds[i] = splitAtReentry(p, h)[0]
 		}
 
@@ -376,7 +378,8 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 		s.Lacks = lacks
 	}
 	if first.To > second.From {
-		// The first holder is still active, which is just the case that fencing is meant for.
+		// The holds overlap, so the first holder is stale. Fencing is meant to reject just such a
+		// holder, but cannot, because that holder's token is not lower.
 		s.Kind = verdict.StaleToken
 		s.Note = "the stale holder's token is not lower"
 		p.Report(s, []int{first.Began, second.Began},
@@ -411,13 +414,12 @@ func noStaleRenewal(p *timeline.Pass) {
 	}
 }
 
-// mayHaveRegained reports whether the server may name the client of h as the holder again by the
-// given time. That is so if the client has acquired or reentered the lock again in the meantime. In
-// a random run, it is also so if the record was changed from outside, which may have restored an
-// older record.
+// mayHaveRegained reports whether the lock's record may, by the given time, again show the client of
+// h as the holder. That is so if the client has acquired or reentered the lock in the meantime.
 func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
+	// In a random run, a change of the record from outside may have put an older record back.
 	restored := g.Lock.NextTamper(h.From) <= at && !p.IsProbe()
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
@@ -452,8 +454,9 @@ func workArrivesInOrder(p *timeline.Pass) {
 	}
 }
 
-// noOverwrite checks that no replica writes the record of a lock while the lease of another
-// replica is still valid. Each such write is an OpClaim event, which states the lease that it took.
+// noOverwrite checks that no replica writes the record of a lock while the lease of another replica
+// is still valid. The history has an OpClaim event for each write of the record. The event's TTL is
+// the length of the lease that the write took.
 func noOverwrite(p *timeline.Pass) {
 	last := map[string]history.Event{} // the latest write of each lock
 	for i, e := range p.Index.Events {
@@ -479,9 +482,9 @@ func noOverwrite(p *timeline.Pass) {
 	}
 }
 
-// hasDeadline reports whether the leases of a client are known to have a deadline. A probe may mix
-// two subjects, of which the clients with an odd index use the second. m.OtherLacksDeadline says
-// that the second subject has no deadline.
+// hasDeadline reports whether the leases of a client are known to have a deadline.
 func hasDeadline(m *history.Profile, client int) bool {
+	// A probe may mix two subjects. The clients with an odd index then use the second subject, which
+	// OtherLacksDeadline describes.
 	return m.Deadline && (client%2 == 0 || !m.OtherLacksDeadline)
 }

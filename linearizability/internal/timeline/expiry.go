@@ -1,8 +1,8 @@
 package timeline
 
-// This file decides when the lease behind a hold may have ended without a bug in the lock, and what
-// shows that the lease has ended. The rules use these times as excuses. There are two kinds of
-// excuse: see UnavoidableExpiry and ServerFault.
+// This file decides from when the lease behind a hold may have ended without a bug in the lock. Such
+// a time is an excuse, and there are two kinds: see UnavoidableExpiry and ServerFault. The file also
+// finds the evidence that a lease has really ended: see Takeover and LostAt.
 
 import (
 	"slices"
@@ -27,8 +27,8 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 }
 
 // UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
-// did everything right. It returns Never if nothing excuses an expiry. That is always so outside of
-// probes, and also if the lease is permanent or its kind is not declared.
+// did everything right. It returns Never if nothing excuses an expiry. In particular, it returns
+// Never outside of probes, and for a lease that is permanent or whose kind is not declared.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
 		return index.Never
@@ -46,33 +46,32 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	return index.Never
 }
 
-// LeaseStart returns the earliest time at which the lease of h may have started on the server. If
-// the holder renewed the lease manually, that is when it invoked the last renewal that succeeded.
-//
-// Otherwise the time must be estimated, because a blocking acquire may wait long before the server
-// grants the lease. The estimate is shortly before the last request of the acquire, or earlier if a
-// fault delayed the acquire. It is never before the invoke of the acquire.
+// LeaseStart returns the earliest time at which the lease of h may have started on the server. That
+// time must be estimated, because a blocking acquire may wait long before the server grants the
+// lease. The estimate is never before the acquire began.
 func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	if k := h.Grant.LastSuccess(history.OpExtend, index.Never); k != nil {
+		// The holder has renewed the lease manually, so the lease counts from the last such renewal.
 		return k.From
 	}
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
-	// If the requests were recorded, the lease starts with the last request before the grant. But
-	// that request may be a watch, which was sent long before and then waited for a release. So the
-	// start moves back by at most OldestGrantRequest.
+	// If the requests were recorded, assume that the lease starts with the last request before the
+	// grant. But that request may be a watch, which was sent long before and then waited for a
+	// release. So go back by at most OldestGrantRequest.
 	if len(t.requests) > 0 {
 		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		// A fault that hit the client during the acquire may have delayed the reply, so the lease may
-		// be as old as the fault. Any other fault counts only if it blocked the acquire in the server.
-		// That applies to a fault of another client, and to a fault that delays a single request of an
-		// earlier call.
+		// A fault that delays a single request, and began before the acquire, has hit an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
+			// The fault may have delayed the reply to the acquire, so the lease may be as old as the
+			// fault.
 			start = min(start, f.From)
 		} else if len(t.requests) > 0 && t.Blocked(h, f) {
+			// The fault kept the acquire waiting in the server, for example behind a transaction of a
+			// paused client. The lease may count from the request that had to wait.
 			start = min(start, lastRequest(f.To-limits.FaultEndSlack(t.RequestTimeout)))
 		}
 	}
@@ -80,11 +79,8 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 }
 
 // missedRenewal returns the earliest time at which the renewed lease of h may have expired because
-// an interruption kept its holder from renewing, or Never.
-//
-// An interruption counts only if another hold began during it or soon after it. If nobody took over
-// by then, the holder has had time to renew its lease again, so the interruption excuses no later
-// overlap.
+// its holder was unable to renew, or Never. An interruption is a time in which the holder could not
+// renew, such as a long pause; see interruptionsOf.
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
 	for _, i := range p.interruptionsOf(h.Client) {
@@ -96,9 +92,11 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 			// expire.
 			reach.To += p.Expiry
 		} else {
-			// A new lease lasts for its full length even if it is never renewed.
+			// The lease has a timer of its own, so it lasts for ShortestLease even without a renewal.
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
+		// An interruption counts only if another hold began during it or soon after it. If nobody took
+		// over by then, the holder has had time to renew its lease again.
 		takesOver := func(o *index.Hold) bool {
 			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
 		}
@@ -126,8 +124,8 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	return first
 }
 
-// ServerFault returns the earliest time at which the server may have dropped the lease of h through
-// no fault of the lock, or Never. That is when the server broke its own guarantees, for example by
+// ServerFault returns the earliest time at which the server may have dropped the lease of h without
+// a bug in the lock, or Never. That is when the server broke its own guarantees, for example by
 // losing a write, or when the lock's record was changed from outside. The time may be after the end
 // of h.
 func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
@@ -145,12 +143,12 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede is given a hold h and a hold that began later. It reports whether the later hold may
-// really have had the lock first, and only received its grant late. For that, the later hold's
-// acquire must have been under way when h began, and its lease must have had an excuse to end by
-// then. A lock that promises FencedOnly needs no excuse, because that promise allows a client to go
-// on holding a lease that has ended.
+// MayPrecede is given a hold, and a hold h that began before it. It reports whether the later hold
+// may really have had the lock first, and only received its grant late. For that, the later hold's
+// acquire must have been under way when h began.
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
+	// The later hold's lease must also have had an excuse to end before h began. A lock that promises
+	// FencedOnly needs no excuse, because its clients may go on holding leases that have ended.
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 	return stale && later.Acquire.From <= h.From
 }
@@ -163,10 +161,11 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		// The hold next proves nothing unless the store granted it after h. A greater token shows that
-		// order. So does the later start of next, unless the grant of next may have been delayed on its
-		// way to the client.
+		// A hold that began later proves nothing unless the store also granted it later. A greater token
+		// shows that order.
 		byToken := next.Token > h.Token && h.Token != 0
+		// The order of the holds shows it too, unless the later grant may have been delayed on its way
+		// to the client.
 		byTime := !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
 		isLater := byToken || byTime
 		if next.From >= from && next.Excludes(h) && isLater {
@@ -177,7 +176,7 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 }
 
 // LostAt returns when the holder of h learned that it had lost the lock: from a loss signal, from
-// the expiry of its lease, or from a release that failed. The result lost is false if h ended in
+// the expiry of its lease, or from a release that failed. The second result is false if h ended in
 // none of these ways. The expiry of a fixed lease does not count as a loss, because such a lease is
 // meant to expire.
 func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {

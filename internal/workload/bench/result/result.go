@@ -80,8 +80,8 @@ type Needs struct {
 	// MaxFailover is the longest acceptable time from a holder's failure until another client has
 	// the lock.
 	MaxFailover time.Duration `json:"max_failover_ns,omitempty"`
-	// Survive is how long a holder must be able to lose touch with the server without losing its
-	// lock.
+	// Survive is the length of an outage that a holder must survive. A holder that cannot reach the
+	// server for this long must still have its lock afterwards.
 	Survive time.Duration `json:"survive_ns,omitempty"`
 }
 
@@ -144,9 +144,9 @@ type Metric struct {
 	High float64 `json:"high,omitempty"`
 	// Better says whether a lower or a higher Value is better. It is empty if neither is.
 	Better Direction `json:"better,omitempty"`
-	// Samples, if not empty, has several values of the metric: the measurement is split into
-	// consecutive parts, and each part gives one value. The Go tool benchstat needs these values to
-	// test whether two results differ.
+	// Samples has repeated values of this metric, or is empty. For MedianName, for example, the
+	// measurement is split into consecutive parts, and each value is the median of one part. The Go
+	// tool benchstat needs repeated values to test whether two results differ.
 	Samples []float64 `json:"samples,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once in the experiments that
 	// measured this metric. Only a Tune result sets it, because there each metric has its own
@@ -173,8 +173,8 @@ type Distribution struct {
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median
 	Value    int64   `json:"value"`
-	// Low and High bound the 95% confidence interval of Value. Both are 0 if the interval would
-	// reach from the least sample to the greatest.
+	// Low and High bound the 95% confidence interval of Value. Both are 0 if there are so few samples
+	// that the interval would be the whole range from Min to Max.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
