@@ -30,8 +30,8 @@ type Coverage struct {
 	Expired int `json:"expired"`
 	// Lost counts the leases that the lock reported as lost.
 	Lost int `json:"lost"`
-	// Takeovers counts the grants that were made although the previous grant of the lock had not
-	// definitely been released.
+	// Takeovers counts the grants for which the previous holder had not successfully released the
+	// lock.
 	Takeovers int `json:"takeovers"`
 	// Handoffs counts the grants to a client that was already waiting when the previous holder
 	// released the lock. It is 0 for a semaphore.
@@ -57,10 +57,9 @@ type Coverage struct {
 	// ContendedWait has the latencies of the successful acquires that found a holder or another
 	// acquire in progress.
 	ContendedWait []time.Duration `json:"-"`
-	// Failover has the times that other clients needed to take over a grant that was never
-	// released. Each time is measured from the holder's last sign of life to the next conflicting
-	// grant. The last sign of life is the holder's crash, or else its last renewal, or else the
-	// grant itself.
+	// Failover has the times that other clients needed to take over a grant that was never released.
+	// Each time ends at the next conflicting grant. It begins at the holder's crash. If the holder
+	// did not crash, it begins at the last renewal, or at the grant if there was no renewal.
 	Failover []time.Duration `json:"-"`
 	// Handoff has the times from a release to the next grant, if the next holder was already
 	// waiting.
@@ -125,9 +124,9 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 // acquires.
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	contended := map[*index.Call]bool{}
-	// Visit the acquires in the order of their invokes, and track the holds and the other acquires
-	// that are in progress at each invoke. The two slices represent a hold or an acquire by the
-	// index of the event that ends it, or by -1 if it never ends.
+	// Visit the acquires in the order of their invokes. The two slices have the holds and the other
+	// acquires that are in progress at the current invoke. Each element is the position of the event
+	// that ends the hold or acquire, or -1 if there is none.
 	var holds, acquires []int
 	later := l.Holds // the holds that have not begun yet
 	for _, k := range l.Acquires {
@@ -168,8 +167,7 @@ func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 
 // permitTakeovers counts the takeovers of a semaphore, which has one permit for each holder that it
 // allows. An exclusive grant is a takeover if, at its time, every permit belongs to an unreleased
-// grant. The history does not say whose permit was taken over, so permitTakeovers picks the grant
-// whose hold ended first.
+// grant.
 func permitTakeovers(l *index.Lock, permits int) int {
 	var held []*index.Grant // the grants that have a permit
 	n := 0
@@ -179,6 +177,7 @@ func permitTakeovers(l *index.Lock, permits int) int {
 		}
 		held = slices.DeleteFunc(held, func(h *index.Grant) bool { return h.Release.From <= g.Acquire.To })
 		if len(held) == permits {
+			// The history does not say whose permit was taken over. Pick the hold that ended first.
 			slices.SortFunc(held, func(a, b *index.Grant) int { return cmp.Compare(a.LastHold().To, b.LastHold().To) })
 			held = held[1:]
 			n++
@@ -188,12 +187,12 @@ func permitTakeovers(l *index.Lock, permits int) int {
 	return n
 }
 
-// addTransition records how the lock passed from one grant to the next. If the earlier grant was
-// released in time and the next holder was already waiting, the transition is a hand-off. If the
-// earlier grant was not definitely released by then, the transition is a takeover.
+// addTransition records how the lock passed from one grant to the next. It is a takeover, unless a
+// successful release of the earlier grant began before the next grant. After such a release, it is a
+// hand-off if the next holder was already waiting, and otherwise nothing is recorded.
 func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
-	// Some locks report every release as a success, even the release of a lease that was lost. Such
-	// a release did not free the lock.
+	// Some locks report every release as a success. If the lease was already lost, such a release
+	// did not free the lock.
 	lost := before.Lost <= before.Release.From && p.Release == history.ReleaseProvesNothing
 	if before.Release.Succeeded() && before.Release.From <= next.Acquire.To && !lost {
 		if next.Acquire.From <= before.Release.From {
@@ -203,9 +202,8 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 		return
 	}
 	v.Takeovers++
-	// served is the time of the previous holder's last sign of life: its crash, or else its last
-	// renewal, or else its grant. The time of the grant is when the acquire returned, because a
-	// waiting acquire may have been invoked much earlier.
+	// The variable served is when the failover begins; see Coverage.Failover. A grant counts from
+	// the return of its acquire, because a waiting acquire may have been invoked much earlier.
 	served := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
 		served = k.From

@@ -28,9 +28,10 @@ func Judge(ctx context.Context, r *executor.Result) {
 			v.Symptoms[i].Declare.SharedByThreads = false
 		}
 	}
-	// The checker lists the gravest symptom first. A violation counts even if the fault never fired.
+	// The checker lists the gravest symptom first, so only v.Symptoms[0] is looked at.
 	switch {
 	case v.Verdict == verdict.Violation:
+		// A violation counts even if the fault never fired.
 		o.Status = executor.ProbeViolation
 	case o.Status == executor.ProbeNotReached:
 		o.Reason = "the victim did not send that request, or its protocol does not allow the fault there"
@@ -50,13 +51,11 @@ func Judge(ctx context.Context, r *executor.Result) {
 }
 
 // mayShareByDesign reports whether the lock of the probe p may be designed to let two threads of a
-// client hold it at once. Only then should the user be advised to declare that sharing.
-//
-// A lock with that design shows the sharing in the script Threads, and its profile then says so. If
-// the profile does not, two such threads in any other script have met a bug, which the advice would
-// hide. A history that was recorded outside a probe names no script, so nothing is known about its
-// lock.
+// client hold it at once. Only then should the user be advised to declare SharedByThreads. For any
+// other lock, two threads that hold it at once are a bug, which that advice would hide.
 func mayShareByDesign(p *script.Probe) bool {
+	// The script Threads tests for that design, and the profile has the result. An empty script
+	// means that the history was recorded outside a probe, so the design is unknown.
 	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 

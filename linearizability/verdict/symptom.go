@@ -13,11 +13,11 @@ type Symptom struct {
 	Kind SymptomKind `json:"kind"`
 	// Grade says how grave the symptom is.
 	Grade Grade `json:"grade"`
-	// Undecided reports that the checker cannot tell whether the lock is at fault. Usually the
+	// Undecided reports that the checker cannot tell whether the lock is to blame. Usually the
 	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
-	// Timing reports that a stall which was not recorded could have caused the symptom. The symptom
-	// is believed only if it recurs when the probe is run again.
+	// Timing reports that an unnoticed stall could have caused the symptom. Such a symptom counts as
+	// proven only if it recurs when the probe is run again.
 	Timing bool `json:"timing,omitempty"`
 	// Property is the name of the property under which the symptom is reported.
 	Property string `json:"property"`
@@ -25,9 +25,9 @@ type Symptom struct {
 	Detail string `json:"detail"`
 	// Note describes the symptom in a few words, such as "two holders".
 	Note string `json:"note"`
-	// Declare, if it is not zero, is something that the lock could add to its declared contract.
-	// The symptom would then not be a violation. For example, if a lock declares SharedByThreads,
-	// two threads of a client may hold it at once.
+	// Declare, if it is not zero, is an addition to the lock's declared contract under which the
+	// symptom would not be a violation. For example, two threads of a client may hold a lock at once
+	// if the lock declares SharedByThreads.
 	Declare history.Contract `json:"declare,omitzero"`
 	// Lacks is set for a limitation. It names what the lock would need in order to avoid the
 	// symptom, such as "a deadline".
@@ -41,10 +41,10 @@ type Symptom struct {
 	// At is the time at which the symptom showed, counted from the start of the run. It is often,
 	// but not always, the time of an event of Client.
 	At time.Duration `json:"at_ns"`
-	// Size is for how long the holds overlapped, or 0 if the symptom is not an overlap.
+	// Size is the duration of the overlap, or 0 if the symptom is not an overlap.
 	Size time.Duration `json:"size_ns,omitempty"`
-	// Count is the number of grants in the history that violate mutual exclusion. It is 0 for the
-	// symptoms of other rules.
+	// Count is the number of grants that violate mutual exclusion in the whole history, not only in
+	// this symptom. It is 0 for the symptoms of other rules.
 	Count int `json:"count,omitempty"`
 	// Events has the indexes in the history of the events that show the symptom, in ascending
 	// order.
@@ -62,7 +62,7 @@ const (
 	// GradeViolation means that the lock broke a rule, and nothing excuses that.
 	GradeViolation Grade = iota
 	// GradeWarning means that a brief fault caused a needless wait or the needless loss of a lease.
-	// No client was wrong about holding the lock.
+	// No client believed that it held the lock when it did not.
 	GradeWarning
 	// GradeLimitation means that the declared kind of lock cannot prevent the symptom, or that a
 	// fault of the server explains it. For example, a lock without a deadline cannot stop a paused

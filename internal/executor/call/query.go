@@ -15,10 +15,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// Refresh asks a program for the current state of its lease, and records what has changed. The
-// program's adapter may answer by itself, or may ask the lock library. If the library has confirmed
-// that the lease is valid, Refresh also records that answer as an OpAsk event. Refresh does nothing
-// for a lease in this process, whose state can be read at any time.
+// Refresh asks a program for the current state of its lease, and records what has changed. It does
+// nothing for a lease in this process, whose state can be read at any time.
 //
 // Refresh blocks while the program is paused. If the program does not respond, Refresh returns an
 // error, and the program's previous report remains in force.
@@ -28,6 +26,8 @@ func (g *Grant) Refresh(ctx context.Context) error {
 		return nil
 	}
 	err := r.Check(ctx)
+	// The program's adapter may have answered by itself, or may have asked the lock library. If the
+	// library said that the lease is valid, that confirmation is recorded as an OpAsk event.
 	confirmed := r.Report().Confirmed
 	g.poll()
 	if err != nil || confirmed == 0 {
@@ -36,20 +36,21 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	began := g.c.m.TrueAt(confirmed)
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	// Record each confirmation only once, and only if the query began during the current hold.
+	// Record each confirmation only once. Ignore it if the library was asked before the current hold
+	// began.
 	if g.holds() && confirmed > g.confirmed && began >= g.from {
 		g.confirmed = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
-		e.TTL = 1 // 1ns means that the lease is valid for an unknown time
+		e.TTL = 1 // a positive TTL means valid; the real time left is unknown
 		e.NotBefore = int64(began)
 		g.c.run.add(e)
 	}
 	return nil
 }
 
-// ask performs an invocation with OpAsk. It asks whether the lease is valid, and records the
-// answers. It queries the program if the lease is remote, and calls the lease's methods Remaining
-// and Valid if it has them.
+// ask performs an invocation with OpAsk: it finds out whether the lease is valid, and records the
+// answers. For a remote lease, it queries the program. For a lease that is a
+// subject.ValidityChecker, it calls Remaining and Valid.
 func (g *Grant) ask(ctx context.Context) {
 	g.askAfterLoss(ctx)
 	if g.lease.Lost().Err() == nil {
@@ -89,8 +90,8 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 	replaced := slices.ContainsFunc(g.c.liveGrants(), func(o *Grant) bool { return o != g && o.event.Lock == g.event.Lock })
 	again := !g.release.invoked && !g.c.dead && !replaced
 	if again {
-		// Treat the lease as expired instead of lost. The next poll then resumes the hold, unless
-		// the lease's deadline has passed.
+		// Treat the lease as expired instead of lost, because only an expired lease is polled
+		// further. The next poll resumes the hold, unless the lease's deadline has passed.
 		g.ended = false
 		g.expired = true
 	}
@@ -104,9 +105,10 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 // the message arrives there. A holder in this process cancels the access if the lock reports the
 // lease as lost.
 //
-// A program does not make the access itself. Instead, this method queries the program, and treats
-// the response as the program's decision to go ahead. If the program is paused before it responds,
-// the access happens after the pause, whatever has become of the lease by then.
+// If the holder is a program, this method makes the access on the program's behalf. It first queries
+// the program, and takes the response as the program's decision to go ahead. If the program is
+// paused before it responds, the access happens after the pause, even if the lease has ended by
+// then.
 func (g *Grant) access(f func()) error {
 	ctx := g.lease.Lost()
 	if _, remote := g.lease.(subjects.Remote); remote {
@@ -131,13 +133,13 @@ func (g *Grant) loadData() {
 	}
 }
 
-// storeData sets the data that is stored with the lock to a new value. The lock writes the value to
-// the store only with a later renewal or the release, so storeData records just the invoke. It does
-// nothing unless the lock can store data, the scenario uses that feature, and the grant is
-// exclusive.
+// storeData gives the lease a new value for the data that is stored with the lock. It does nothing
+// unless the lock can store data, the scenario uses that feature, and the grant is exclusive.
 func (g *Grant) storeData() {
 	if k, ok := g.lease.(subject.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.dataWrites++
+		// Record an invoke without a return, because the value reaches the store only with a later
+		// renewal or the release.
 		g.recordData(history.OpStore, history.Invoke, g.dataValue())
 		k.SetData(strconv.AppendInt(nil, g.dataValue(), 10))
 	}

@@ -8,8 +8,8 @@
 //
 // # The phases of a random run
 //
-// A scenario describes either one probe or a random run. A random run consists of up to three
-// periods. They are called phases here, but have nothing to do with the phase of an event:
+// A scenario describes either one probe or a random run. A random run has up to three periods, which
+// are called phases. (They have nothing to do with the phase of an event.)
 //
 //	| prologue | safety phase, with faults | liveness phase, without faults |
 //	0                                    HealAt                           Length
@@ -25,7 +25,7 @@
 //     is.
 //   - The plan is the list of faults that a run injects, with their times.
 //   - A [Variant] selects how the simulated store and network behave.
-//   - A [Behavior] makes one simulated client depart from the workload.
+//   - A [Behavior] makes one simulated client depart from the usual turns.
 //   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
 //     survives; see history.Promises.
 //   - To draw a value is to choose it pseudo-randomly from the seed. Each kind of choice has its

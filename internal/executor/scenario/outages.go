@@ -14,19 +14,15 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// One in outageSeeds seeds gets a plan of outages instead of random faults. Random faults rarely
-// test the promise MaxOutage, because most of them last longer than the promised time, or overlap
-// with other faults.
+// outageSeeds says how rare a plan of outages is: one seed in this many gets such a plan instead of
+// random faults. Random faults rarely test the promise MaxOutage, because most of them last longer
+// than the promised time, or overlap with other faults.
 const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
-// random faults instead. p has the subject's promises. Each outage lasts nearly p.MaxOutage. The
-// outages are more than a ttl apart, so that the holder can recover from one before the next
-// begins.
-//
-// A fleet is a run in which each client has a lock of its own (see crowds.go). For a fleet,
-// drawOutages returns the plan of drawHeldMessages.
+// random faults instead. p has the subject's promises. Each outage lasts nearly p.MaxOutage.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
+	// A fleet, which is a run in which each client has a lock of its own, gets a different plan.
 	if s.population(p) == fleet {
 		return s.drawHeldMessages(p)
 	}
@@ -43,6 +39,7 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 		// The messages of c0 are held back, and delivered when the outage ends.
 		{Effect: fault.Hold},
 	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Effect) })
+	// Keep the outages more than one ttl apart, so that the holder can recover between them.
 	gap := s.TTL.D() * 3 / 2
 	for at := nearly(r, "outages", gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(r, "outages", gap) {
 		f := kinds[r.Choose("outages", uint64(len(kinds)))]
@@ -61,11 +58,8 @@ func nearly(r faultplan.Chooser, stream string, d time.Duration) time.Duration {
 }
 
 // drawHeldMessages returns the plan for a fleet: every four ttls, the network holds back the
-// messages of all clients at once. It returns nil if s.Kinds does not include fault.Hold.
-//
-// When the network delivers the messages at last, the store has to serve a request of every client,
-// and the last client waits for all of them. Each fault is shortened by that waiting time. The
-// whole outage thus stays below p.MaxOutage, and every holder must survive it.
+// messages of all clients at once. Every holder must survive that. The plan is nil if s.Kinds does
+// not include fault.Hold.
 func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	if !slices.Contains(s.Kinds, fault.Hold) {
 		return nil
@@ -73,6 +67,8 @@ func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	r := sim.NewRandom(s.Seed)
 	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
+		// After the fault, the store gets a request from every client at once, and the last client
+		// waits for s.Backlog. The fault and that wait together must stay below p.MaxOutage.
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
 			plan = append(plan, fault.Fault{

@@ -35,8 +35,8 @@ type Abilities struct {
 // counting an inner lease.
 type Holder uint8
 
-// The holders. Only A makes calls such as a renewal or a downgrade, because the victim is the
-// client under test.
+// The holders. Some calls, such as a renewal or a downgrade, are made only by A, because A belongs
+// to the client under test.
 const (
 	// A is the victim's main thread.
 	A Holder = iota
@@ -87,10 +87,11 @@ type Lease struct {
 }
 
 // A model is the state of a correct lock during a sequence. It says which calls are legal next, and
-// is never used to judge a real lock. A real lock may serve its waiters in another order than the
-// model does, so the two can disagree on who holds and who waits. But a holder that is idle in the
-// model is idle in the real run too, so the holder can always begin the acquire that the model
-// allows.
+// is never used to judge a real lock.
+//
+// A real lock may serve its waiters in a different order, and so disagree with the model on who
+// holds and who waits. The sequence can still be played, because both agree that a holder is idle
+// when the model lets that holder begin an acquire.
 //
 // The model also forbids some calls that a correct lock would allow, only to keep the number of
 // sequences small.
@@ -101,8 +102,8 @@ type model struct {
 	// The field other is set while A holds a second lock. Using two locks reveals a library that
 	// mixes up their state.
 	other bool
-	// busy is set after VerbBusy: A makes its next call while its client has another call in
-	// flight.
+	// The field busy is set after VerbBusy. The next call of the sequence is then made while the
+	// victim has another call in flight.
 	busy bool
 	// orphan is set from a crash until the next grant, because the crashed client's lease may still
 	// be in the store.
@@ -111,9 +112,8 @@ type model struct {
 	passed bool
 	// ended is set after VerbClose or VerbCrash. A sequence closes or crashes at most one client.
 	ended bool
-	// recovering is set in a continuation, which follows a fault. The fault may have left the lock
-	// taken, so no acquire is sure to be granted. The holders therefore use VerbTry, and never a
-	// blocking acquire.
+	// The field recovering is set in a continuation, the calls that follow a fault. The fault may
+	// have left the lock taken, so a blocking acquire might hang. The holders use VerbTry instead.
 	recovering bool
 }
 
@@ -144,15 +144,16 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 		return false
 	}
 	busy := func(h Holder) bool { return m.leases[h].State != LeaseIdle }
-	// It makes no difference which idle holder acts. So A2 acts only if A has an open acquire, and
-	// C only if both A and B have one. A and A2 have open acquires at the same time only if the
-	// lock excludes threads from each other. In a continuation, B begins no acquire once a client
-	// has crashed or been closed.
+	// The array needed says whether an acquire by each holder is worth generating.
 	needed := [Holders]bool{
-		A:  m.Threads || !busy(A2),
+		// A and A2 compete only if the lock excludes the threads of a client from each other.
+		A: m.Threads || !busy(A2),
+		// While A is idle, an acquire by A2 would only duplicate one by A.
 		A2: m.Threads && busy(A),
-		B:  !m.recovering || !m.ended,
-		C:  busy(A) && busy(B),
+		// In a continuation, B begins no acquire once a client has crashed or been closed.
+		B: !m.recovering || !m.ended,
+		// C is needed only as a third party, when both A and B have an open acquire.
+		C: busy(A) && busy(B),
 	}
 	return needed[h] && !busy(h) && m.hasRoom()
 }
@@ -167,14 +168,14 @@ func (m *model) conflicts(shared bool) bool {
 // acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
-// has reports whether h is the holder A, and A has a lease that it has not tried to release. The
-// lease may have ended (LeaseStale), because a holder that is unaware of a loss goes on making
-// calls.
+// The method has reports whether h is the holder A, and A has a lease that it has not tried to
+// release. A lease that has ended (LeaseStale) counts too, because a holder that is unaware of the
+// loss goes on making calls.
 func (m *model) has(h Holder) bool {
 	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
 
-// The method writes is like the method has, but the lease must also be exclusive, and have no inner
+// The method writes reports whether m.has(h) is true, the lease is exclusive, and there is no inner
 // lease.
 func (m *model) writes(h Holder) bool {
 	return m.has(h) && !m.leases[A].Shared && m.leases[A].inner == ""
@@ -239,8 +240,8 @@ const (
 	VerbLeave = "leave"
 	// VerbDowngrade turns an exclusive lease into a shared one.
 	VerbDowngrade = "downgrade"
-	// VerbPass lets time pass for one and a half times the length of a lease. A fixed lease expires
-	// in that time, and a lease with renewal has to be renewed.
+	// VerbPass waits for one and a half times as long as a lease lasts. A fixed lease expires in
+	// that time, and any other lease that can expire has to be renewed.
 	VerbPass = "pass"
 	// VerbAcquireOther acquires a second lock.
 	VerbAcquireOther = "acquire-other"
@@ -257,9 +258,8 @@ const (
 	sharedSuffix = "-shared"
 )
 
-// verbs returns all verbs. Sequences are generated in the order of this list. If two scripts of
-// equal length and with the same holders show the same bug, a report therefore shows the one whose
-// verbs come first here.
+// verbs returns all verbs, in the order in which sequences are generated. The order breaks ties: if
+// two equally simple scripts show the same bug, a report shows the one whose verbs come first here.
 func verbs() []verb {
 	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
 }
@@ -288,12 +288,13 @@ func acquires(shared bool) []verb {
 		},
 		take,
 	}, {
-		// The contender tries the lock only if the lock is free. A try of a held lock would add
-		// nothing, because the observer makes such a try after every call. Nobody tries after a
-		// crash, because the result would depend on whether the crashed client's lease has expired.
 		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
+			// The contender does not try a held lock, because the observer already does so after
+			// every call.
 			needed := h.Role() == Victim || h == B && m.free(shared)
+			// Nobody tries after a crash (m.orphan), because the result would depend on whether the
+			// crashed client's lease has expired.
 			return needed && m.mayAsk(h, shared) && !m.orphan
 		},
 		take,
@@ -381,15 +382,15 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
 		(*model).end,
 	}, {
-		// In a script, the victim crashes. In a continuation, the contender crashes after it has
-		// taken the lock over. Nobody crashes if leases never expire, because the lock would stay
-		// taken for good.
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
+			// Before the fault, only the victim crashes.
 			mayCrash := h == A && m.leases[h].State != LeaseIdle
 			if m.recovering {
+				// In a continuation, only the contender crashes, once it has the lock.
 				mayCrash = h == B && m.leases[h].State == LeaseHolding
 			}
+			// Nobody crashes if leases never expire, because the lock would stay taken for good.
 			return mayCrash && !m.Permanent && !m.ended
 		},
 		func(m *model, h Holder) {

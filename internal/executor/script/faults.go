@@ -26,8 +26,8 @@ const (
 	// Leaves means that the contender acquires and releases the lock before the fault ends. The
 	// victim then acquires again before it releases its old lease.
 	Leaves Reaction = "leaves"
-	// CutsIn is like Stays, but the contender tries the lock only once, and does not wait for an
-	// expiry.
+	// CutsIn means that the contender tries the lock once, while the victim's request is in flight.
+	// If the try succeeds, the contender keeps the lock until after the fault.
 	CutsIn Reaction = "cuts-in"
 	// CutsInAndLeaves is like CutsIn, but the contender releases the lock before the fault ends.
 	CutsInAndLeaves Reaction = "cuts-in-and-leaves"
@@ -42,8 +42,8 @@ const (
 	// Retries means that the victim tries the lock again after its call has failed. If the failed
 	// call has left a record in the store, the try comes before that record expires.
 	Retries Reaction = "retries"
-	// Cancels means that the victim cancels its call. The fault lasts until the call returns, but
-	// at most until the call's request should have timed out.
+	// Cancels means that the victim cancels its call. The fault ends when the call returns, or when
+	// the call's request should have timed out, whichever comes first.
 	Cancels Reaction = "cancels"
 	// CancelsEarly is like Cancels, but the fault ends before the request times out.
 	CancelsEarly Reaction = "cancels-early"
@@ -64,11 +64,12 @@ func (r Reaction) Valid() bool {
 // ContenderLeaves reports whether the contender releases the lock before the fault ends.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
-// An effect is a kind of fault, a fault.Effect. By default, every effect is probed with the
-// reaction Stays. An effect that can fire at a request is injected at each request. An effect that
-// can fire at any time is injected at the start of the steps StepAcquire, StepHold and StepWaiting.
-// The tables below list only the exceptions, so an effect that is added to package fault is probed
-// without a change here.
+// These tables say where each kind of fault (fault.Effect) is probed, and with which reactions. They
+// list only the exceptions, so an effect that is added to package fault is probed without a change
+// here. An effect without an entry is probed with the reaction Stays:
+//
+//   - at each request, if it can fire at a request;
+//   - at the start of StepAcquire, StepHold and StepWaiting, if it can fire at any time.
 var (
 	// unprobed has the effects that no probe of a library injects.
 	unprobed = []fault.Effect{
@@ -90,8 +91,9 @@ var (
 		fault.LoseRequest:  {Stays, Leaves},
 		fault.ResetRequest: {Stays, Leaves},
 		fault.ErrorReply:   {Stays, Leaves},
-		// RetryReply tells the library to send its request again. The repeated renewal can then
-		// arrive after the release, even if both requests use the same connection.
+		// RetryReply makes the library send its renewal again. Overlaps is needed because the
+		// repeated renewal can arrive after the release, even if the renewal and the release share a
+		// connection.
 		fault.RetryReply: {Stays, Overlaps},
 		fault.Partition:  {Stays, Tries},
 	}
@@ -106,9 +108,9 @@ var (
 		fault.RetryReply:   {},
 	}
 
-	// inSteps is for faults that begin at the start of a step, and not at a request. It gives the
-	// reactions for each effect and each name of a step. An effect that has an entry is injected
-	// only at the start of the steps in that entry.
+	// inSteps is for faults that begin at the start of a step, and not at a request. It maps an
+	// effect and the name of a step to the reactions. If an effect has an entry, steps that the
+	// entry omits do not get such a fault.
 	inSteps = map[fault.Effect]map[string][]Reaction{
 		fault.Crash:     {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
 		fault.Partition: {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
@@ -127,11 +129,11 @@ var (
 const holdShared = StepHold + sharedSuffix
 
 // Faults yields each fault that is probed at one point of the step s, once for each reaction to the
-// fault. The trigger gives the point: its fields Op and Nth select a request of the victim, and the
-// zero trigger means the start of the step.
+// fault. The argument "at" is that point. Its fields Op and Nth select a request of the victim, and
+// its zero value means the start of the step.
 //
-// The argument period is how long the lock may stay taken after its holder has gone. Faults that
-// have a size, such as a clock offset, are scaled to it.
+// The argument "period" is how long the lock may stay taken after its holder has gone. The size of a
+// fault, such as a clock offset, is derived from that time.
 func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {
@@ -147,9 +149,9 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 	}
 }
 
-// probedEffects returns the effects that are probed, with the easiest to explain first. A crash
-// comes first, followed by faults of a message, the network, the process, the clock and the store.
-// The order matters because, if several probes find the same bug, a report shows the first of them.
+// probedEffects returns the effects that are probed, with the easiest to explain first: a crash, and
+// then faults of a message, the network, the process, the clock and the store. If several probes
+// find the same bug, a report shows the probe whose effect comes first.
 func probedEffects() (all []faulttable.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
@@ -190,9 +192,9 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 	return inSteps[effect][s.Name]
 }
 
-// aim returns a fault with the given effect and trigger, for the reaction r. It chooses the fault's
-// target, which is the victim or the store. For a fault at a request, it also chooses how far the
-// request has got when the fault fires (fault.Moment). The caller sets the amount.
+// aim returns a fault with the given effect and trigger, for the reaction r. The fault's target is
+// the victim or the store. Its Moment says how far a request has got when the fault fires. The
+// caller must set its Amount.
 func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 	f := fault.Fault{Effect: fault.Effect(info.Name), Target: Victim, Trigger: at}
 	switch {
@@ -202,8 +204,9 @@ func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 		// There is no moment to choose: either the fault is not aimed at a request, or the effect
 		// always fires at the same moment.
 	case r == Tries:
-		// The reaction Tries tests the expiry that the previous renewal has set. The fault must
-		// therefore fire before the store applies this renewal, which would move the expiry.
+		// The reaction Tries looks for an overlap around the expiry that the previous renewal has
+		// set. This renewal would postpone that expiry, so the fault must fire before the store
+		// applies it.
 		f.Moment = fault.Sent
 	default:
 		f.Moment = fault.Applied

@@ -42,10 +42,10 @@ type tally struct {
 	// remark becomes the cell's Remark. addCell replaces it if an operation was stuck, or if mutual
 	// exclusion could not be checked.
 	remark string
-	// timed is how long the measurement took.
+	// The field timed is how long the measurement took.
 	timed time.Duration
-	// stalled is the part of that time (the field timed) in which the host did not run the
-	// benchmark or its clients.
+	// The field stalled is for how long, during the measurement, the host did not run the benchmark
+	// or its clients.
 	stalled time.Duration
 }
 
@@ -105,11 +105,11 @@ type window struct {
 	most   time.Duration // stop at this time, even with too few samples
 }
 
-// newWindow returns the window for a measurement that begins now. The measurement ends when it has
-// the number of samples given by target, or after the given duration. If f has a recurring
-// partition, the window lasts for at least one period of the partition, so that the samples cannot
-// all miss the partition.
+// newWindow returns the window for a measurement that begins now, under the background faults f. The
+// argument "target" is the number of samples to take, and "duration" is the time limit.
 func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
+	// If f has a recurring partition, measure for at least one of its periods. Otherwise all samples
+	// could fall between two partitions.
 	least := s.Now() + PartitionPeriod*size(f, fault.Partition)
 	return window{target, least, max(least, s.Now()+duration)}
 }
@@ -119,14 +119,14 @@ func (s *session) open(w window, t *tally) bool {
 	return s.Err() == nil && s.Now() < w.most && (t.count() < w.target || s.Now() < w.least)
 }
 
-// rounds is the number of consecutive parts into which a cell's samples are split. The median of
-// each part is saved for benchstat, the Go tool that compares benchmark results. The statistical
-// test of benchstat needs nearly independent values. Single samples would not do, because a slow
-// moment of the host affects many samples in a row.
+// The constant rounds is the number of consecutive parts into which a cell's samples are split. The
+// median of each part is saved for benchstat, the Go tool that compares benchmark results. That tool
+// needs nearly independent values. Single samples are not independent, because a slow moment of the
+// host affects many of them in a row.
 const rounds = 10
 
-// roundMedians splits samples into consecutive parts, and returns the median of each part. The
-// constant rounds is the number of parts. It returns nil if there are fewer samples than parts.
+// roundMedians splits the samples into consecutive parts (see rounds), and returns the median of
+// each part. The result is nil if there are fewer samples than parts.
 func roundMedians(samples []time.Duration) (medians []float64) {
 	for i := range rounds {
 		round := samples[i*len(samples)/rounds : (i+1)*len(samples)/rounds]
@@ -141,10 +141,11 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 // partialRemark is the remark on a cell whose measurement was cut short.
 const partialRemark = "partial"
 
-// addCell adds a cell with the contents of t to the result. The argument name says what was timed,
-// such as result.AcquireName, and is "" for a cell that is not meant to have samples. If partial is
-// true, the measurement was cut short, and the cell is left out if it has nothing to show.
+// addCell adds a cell with the contents of t to the result. The argument "name" says what was timed,
+// such as result.AcquireName. It is "" for a cell that is not meant to have samples. The argument
+// "partial" says that the measurement was cut short.
 func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...result.Label) {
+	// Leave out a cell that was cut short before it had anything to show.
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
 		return
 	}
@@ -208,21 +209,22 @@ func summary(c result.Cell) string {
 	return "too few samples"
 }
 
-// curve describes how the figures change across the cells that have the label key=value, such as
-// case=burst. These cells differ in another parameter, such as the latency. The text describes the
-// first cell and the worst of the others, as in "p50 1.69s, p99 2.02s. With latency 100ms: p50
-// 2.1s, p99 2.72s". At least one cell must have the label.
+// curve sums up the cells that have the label key=value, such as case=burst. There must be at least
+// one such cell. These cells differ in another label, such as the latency. The text gives the
+// figures of the first cell and of the worst other cell, as in "p50 1.69s, p99 2.02s. With latency
+// 100ms: p50 2.1s, p99 2.72s".
 func curve(cells []result.Cell, key, value string) string {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return c.Label(key) != value })
 	first, last := cells[0], cells[len(cells)-1]
-	// Replace last with the worst cell after the first.
+	// Find the worst cell other than the first, and keep it in the variable last.
 	for _, c := range cells[1:] {
 		if slices.Compare(badness(c), badness(last)) > 0 {
 			last = c
 		}
 	}
-	// differences returns c's values for the labels in which the cells first and last differ, as
-	// words such as "latency 100ms". It leaves out faults of size 0.
+	// The function differences returns the labels that tell the two chosen cells apart, with their
+	// values in c, such as "latency 100ms". It leaves out a label that means no fault, such as
+	// "latency 0s".
 	differences := func(c result.Cell) (words []string) {
 		for _, l := range c.Labels {
 			if first.Label(l.Key) != last.Label(l.Key) && l.Value != "0s" && l.Value != "0%" {

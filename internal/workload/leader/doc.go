@@ -13,8 +13,8 @@
 //
 // A probe's script is the code that starts the replicas and injects the fault. Replica 0 is the
 // victim, replica 1 the contender, and replica 2 the observer, which only some probes start. A fault
-// has an effect, such as a crash. Its trigger may make it wait for a request of some class, such as
-// the lock's requests.
+// has an effect, such as a crash. A fault begins either at once, or when the victim sends a certain
+// kind of request, such as one of the lock's requests.
 //
 // Begin reading at [Play], which runs one probe, and go on with steps.go. The following files play
 // the probes:
@@ -24,7 +24,7 @@
 //	steps.go    the scripts: when replicas start, and when faults begin and end
 //	group.go    starts a leader and its standbys, and waits for them
 //	measure.go  the first run, and the profile that is measured from it
-//	work.go     drops false units of work, such as rolled-back writes, and classifies requests
+//	work.go     classifies requests, and drops work that had no effect, such as rolled-back writes
 //	lease.go    which requests renew or release the lock
 //	exits.go    whether a replica has failed only because the lock was held
 //	turns.go    whether the replicas take turns, and so have no leader

@@ -25,9 +25,8 @@ import (
 
 // leaseEvents returns the events that tell the checker when leases began, were renewed and ended:
 //
-//   - a history.OpRequest for each of the lock's requests that reached the server, with the length
-//     of the lease that the request states, if any;
-//   - a history.OpClaim without a TTL for each release;
+//   - a history.OpRequest for each of the lock's requests that reached the server;
+//   - a history.OpClaim, which records a write of the lock's record, for each release (with TTL 0);
 //   - a history.OpClaim for each other write of a Kubernetes Lease that was not refused.
 //
 // h is the history so far. It tells when each process started and worked.
@@ -44,13 +43,13 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			continue
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		// Trust the stated lease only if the lock's requests are known by a pattern. Otherwise the
-		// expiry may be that of any other key, such as an entry of a cache.
+		// q.Lease is the ttl that the request sets. Use it only if a pattern identifies the lock's
+		// requests. Otherwise q may be about any other key, such as an entry of a cache.
 		if c.KnowsLock() {
 			request.TTL = q.Lease
 		}
-		// Record every request that names the lock, even a unit of work, because that request may
-		// renew the lease too.
+		// Record a request that names the lock even if it is a unit of work, because it may also
+		// renew the lease.
 		recorded := !q.Background && c.NamesLock(q)
 		if recorded {
 			events = append(events, request)
@@ -62,8 +61,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
-			// In a transaction, a release takes effect only at the commit. Make sure that there is a
-			// request event at the time of the release.
+			// In a transaction, a release takes effect only at the commit. Add a request event at
+			// that time, unless the one above already has that time.
 			claim.At = int64(q.TookEffect())
 			if !recorded || claim.At != request.At {
 				request.At = claim.At
@@ -76,9 +75,9 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
 			}
-			// Mark the write as uncertain (history.Info) if it got no reply. Do the same if no
-			// duration is known, because the checker would take a successful claim without a TTL for
-			// a release.
+			// Mark the write as uncertain (history.Info) if it got no reply. Do so too if its
+			// duration is unknown, because the checker reads a successful claim with TTL 0 as a
+			// release.
 			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
@@ -136,8 +135,8 @@ type releaseFinder struct {
 	held map[process][]wire.Hold
 }
 
-// isRelease reports whether q has released the lock, either by giving up the last native lock of its
-// process or by deleting the lock's record. It keeps track of the native locks, so it must be called
+// isRelease reports whether q has released the lock. A release either deletes the lock's record, or
+// leaves its process with no native lock in f.held. isRelease updates f.held, so it must be called
 // for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
@@ -151,16 +150,15 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	}
 	// q is a deletion, and not work. It is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
-		// If the lock's name is unknown, any request other than work counts as one of the lock's
-		// requests, which proves little. Then only a request that the store refused shows that the
-		// standby was after the lock.
+		// If no pattern identifies the lock's requests, IsLockRequest accepts nearly every request
+		// other than work. In that case, also require that the store refused the standby's request.
 		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
 	})
 }
 
 // updateHolds updates f.held with the native lock that q takes or releases, if any. It reports
-// whether q has released the last native lock of its process.
+// whether q is a release after which f.held lists nothing for the process that sent q.
 func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	if q.Takes == (wire.Hold{}) && q.Releases == (wire.Hold{}) {
 		return false
@@ -169,9 +167,9 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	held := f.held[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
-			// The new entry replaces an earlier entry with the same name, unless the same owner takes
-			// a reentrant lock again. An owner is a connection or a session. If the owner differs,
-			// the earlier owner must have lost the lock, for example because its session expired.
+			// List the lock only once, unless it is reentrant (Counted) and the same owner takes it
+			// again. An owner is a connection or a session. An entry of another owner is out of
+			// date, for example because that session has expired.
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
 			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
@@ -193,12 +191,13 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 }
 
 // isContended reports whether a standby other than the given client has asked for the native lock
-// with the given name. If the name is a path, a request for any native lock in the same directory
-// counts, and so does a request that mentions the path. That is because each waiter for a ZooKeeper
-// or etcd lock creates a node of its own in the lock's directory.
+// with the given name.
 func (f *releaseFinder) isContended(client int, name string) bool {
 	return f.standbyAsked(client, func(ask wire.Request) bool {
 		if strings.Contains(name, "/") {
+			// The name is a path, as in ZooKeeper and etcd. There each waiter creates a node of its
+			// own in the lock's directory. So accept a request for any node in that directory, or a
+			// request that mentions this path.
 			return path.Dir(ask.Takes.Name) == path.Dir(name) || mentions(ask.Text, name)
 		}
 		return ask.Takes.Name == name
@@ -211,9 +210,9 @@ func (f *releaseFinder) standbyAsked(client int, such func(wire.Request) bool) b
 	return slices.ContainsFunc(f.asks, func(q wire.Request) bool { return q.Client != client && such(q) })
 }
 
-// standbyRequests returns the requests that each replica sent as a standby, which here means before
-// its first unit of work. Of a replica's requests with the same text and reply, only the first is
-// returned.
+// standbyRequests returns the requests that each replica sent before its first unit of work, while
+// it was still a standby. It drops a request if the same replica has already sent one with the same
+// text and reply.
 func standbyRequests(h history.Events, requests []wire.Request) (asks []wire.Request) {
 	var works [script.Roles]time.Duration // when each replica first worked, or 0 if it never did
 	for i := range works {
@@ -252,10 +251,10 @@ func mentions(text, name string) bool {
 	return false
 }
 
-// renewalInterval returns the longest time for which a client sent none of the lock's requests while
-// it worked. The arguments began and last are the times of the client's first and last unit of work,
-// and h has the events of leaseEvents. The result is 0 if the client sent none of the lock's requests
-// between those times, and so was not seen to renew its lease.
+// renewalInterval returns the longest gap between a client's requests for the lock while the client
+// worked. The arguments "began" and "last" are the times of its first and last unit of work. h has
+// the events that leaseEvents returned. The result is 0 if the client sent no such request while it
+// worked, and so was not seen to renew its lease.
 func renewalInterval(h history.Events, client int, began, last int64) history.Duration {
 	// The first interval counts from the request that took the lock. That is the client's last
 	// request before it began to work.
@@ -287,13 +286,12 @@ func first(h history.Events, op history.Op, client int) history.Event {
 	return history.Event{}
 }
 
-// standbyTookLock reports whether the requests of a run show that a standby was granted the lock, and
-// that the first such grant came after the fault. The answer matters if nobody worked after the
-// fault. It distinguishes two causes: a standby got the lock but did not work, or no standby got the
-// lock.
+// standbyTookLock reports whether the requests of a run show a grant to a standby, and the first
+// such grant came after the fault. If nobody worked after the fault, this tells why: either a
+// standby got the lock and did not work, or no standby got the lock.
 func standbyTookLock(r *executor.Result) bool {
-	// A request that states a lease counts as a grant only if the lock's requests are known by a
-	// pattern. Otherwise the expiry may be that of any other key.
+	// A request that sets a ttl (q.Lease) counts as a grant only if a pattern identifies the lock's
+	// requests. Otherwise the request may be about any other key.
 	named := r.Scenario.Probe.Profile.Work.LockRequests != ""
 	ofLeader := map[string]bool{} // the names of the native locks that the leader has taken
 	for _, q := range r.Requests {

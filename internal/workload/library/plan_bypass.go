@@ -22,8 +22,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// checkProxied returns an error if the lock does not depend on the requests that the proxy sees.
-// The argument points lists the requests of an acquire of a free lock.
+// checkProxied returns an error if the lock seems to reach its server without going through the
+// proxy. The argument "points" lists the requests that an acquire of a free lock sends.
 //
 // It plays two probes. In one, the first request of the victim's acquire is held back, so the
 // contender must find the lock free. In the other, the last request is applied and only its reply is
@@ -51,16 +51,16 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
-		// In the second probe, a prompt grant to the contender shows that the proxy is bypassed. A
-		// late grant proves nothing, because the victim's request may have timed out, and the victim
-		// may then have undone its acquire. If the grant was late only because the host stalled, try
-		// again.
+		// In the second probe, only a prompt grant to the contender shows that the proxy is
+		// bypassed. Before a late grant, the victim's request may have timed out, and the victim may
+		// have undone its acquire.
 		last := results[1]
 		from, to, overtaken := overtakenUnseen(last)
 		prompt := timing.BeforeTimeout(last.Params.RequestTimeout)
 		if takenUnseen(results[0]) || overtaken && to-from < prompt {
 			return e.bypassed()
 		}
+		// Play the probes again only if the grant would have been prompt without the host's stalls.
 		if !overtaken || to-from-last.Params.Stalled(from, to) >= prompt {
 			return nil
 		}
@@ -69,11 +69,10 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 	return nil
 }
 
-// bypassed returns the error for a lock that seems to bypass the proxy. But a lock that has two
-// holders even without faults fails the same test, although it may use the proxy. For such a lock,
-// bypassed returns nil and marks the exploration as incomplete, so that the two holders are
-// reported.
+// bypassed returns the error for a lock that seems to bypass the proxy.
 func (e *planner) bypassed() error {
+	// A lock that has two holders even without faults can fail checkProxied although it uses the
+	// proxy. Return no error for such a lock, so that the two holders are reported.
 	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
 		e.Incomplete = executor.ErrBypassed.Error()
 		return nil
@@ -92,8 +91,8 @@ func firstReturn(r *executor.Result, client int) history.Event {
 	return history.Event{}
 }
 
-// takenUnseen reports whether the contender was told that the lock is held before any request of the
-// victim had reached the server through the proxy.
+// takenUnseen reports whether the contender was told that the lock is held before the proxy had
+// delivered any request of the victim. It returns false for a run with a violation.
 func takenUnseen(r *executor.Result) bool {
 	try := firstReturn(r, script.Contender)
 	return try.Held && r.Outcome.Status != executor.ProbeViolation && !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
@@ -102,9 +101,9 @@ func takenUnseen(r *executor.Result) bool {
 	})
 }
 
-// overtakenUnseen reports whether the contender was granted the lock while the victim's last reply
-// was held back, although the run has no violation. It also returns the time of the fault and the
-// time of that grant.
+// overtakenUnseen reports whether the contender was granted the lock before the victim's acquire
+// returned. It returns false for a run with a violation. The results "from" and "to" are the times
+// of the fault and of the contender's grant.
 func overtakenUnseen(r *executor.Result) (from, to time.Duration, ok bool) {
 	rival := firstReturn(r, script.Contender)
 	own := firstReturn(r, script.Victim)

@@ -63,7 +63,7 @@ func none(is func(*executor.Acquisition) bool, set ...*executor.Acquisition) fun
 	return func() bool { return !some(is, set) }
 }
 
-// where returns a new slice with the elements of all of which keep is true.
+// The function where returns a new slice with each element x for which keep(x) is true.
 func where[T any](all []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
 }
@@ -72,15 +72,14 @@ func where[T any](all []T, keep func(T) bool) []T {
 // background, so they expire while they are held.
 func (p *player) fixed() bool { return !p.probe.Profile.Renewed }
 
-// older reports whether the acquire has a fixed lease, and the time since its grant exceeds the
-// given age.
+// older reports whether the acquire has a fixed lease that was granted more than the given time ago.
 func (p *player) older(a *executor.Acquisition, age time.Duration) bool {
 	return p.fixed() && granted(a) && p.Now()-status(a).Granted > age
 }
 
-// superseded reports whether the acquire was granted the first lock, and another role has since
-// been granted that lock in a conflicting mode. The later grant means that the earlier lease has
-// ended, or that the lock is broken.
+// superseded reports whether the acquire was granted the lock under test, and another client has
+// since been granted that lock in a conflicting mode. The later grant means that the earlier lease
+// has ended, or that the lock is broken.
 func (p *player) superseded(a *executor.Acquisition) bool {
 	s := status(a)
 	return s.Granted > 0 && s.Lock == p.locks[0] && slices.ContainsFunc(p.ofRoles, func(b *executor.Acquisition) bool {
@@ -107,32 +106,31 @@ func (p *player) outlived(a *executor.Acquisition) bool {
 	return (status(a).Expired || p.older(a, p.Lease)) && !p.hit(status(a).Client)
 }
 
-// unaware reports whether the acquire's holder still believes in its lease. A holder stops
-// believing when it gets a loss signal. If the lock has no loss signal, the holder also stops when
-// the lease's deadline has passed. A lock that has the signal must give it, so its holder need not
-// watch the deadline.
+// unaware reports whether the acquire's holder still believes that its lease is valid.
 func (p *player) unaware(a *executor.Acquisition) bool {
 	s := status(a)
+	// An expiry counts only if the lock has no loss signal. With a loss signal, the holder may rely
+	// on the signal and need not watch the deadline.
 	knows := s.Lost || s.Expired && !p.probe.Profile.LossSignal
 	return holding(a) && !knows
 }
 
 // mustSignalLoss reports whether the victim must get a loss signal once another client has been
-// granted the lock. That is true of a lock with a loss signal, except for a semaphore with fixed
-// leases. There the other client may have got the expired permit of some third client, while the
-// victim still has its own.
+// granted the lock.
 func (p *player) mustSignalLoss() bool {
 	// Only a semaphore has more clients than the three roles. The extra clients hold its other
 	// permits.
 	mutex := p.scenario.Clients == len(p.of)
+	// A semaphore with fixed leases need not signal. The other client may have got the expired
+	// permit of a third client, while the victim still has its own permit.
 	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
 }
 
 // starved reports whether the host has stalled during this probe for long enough to cost a lease.
 func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
-// hit reports whether the first fault has hit the client. A fault of the store hits all clients,
-// and any other fault only the victim. The victim also counts as hit once it has crashed.
+// hit reports whether the probe's first fault has hit the client. A fault of the store hits all
+// clients, and any other fault only the victim. The victim also counts as hit after any crash.
 func (p *player) hit(client int) bool {
 	if client == victim {
 		return p.crashed || p.first.fired()
@@ -140,9 +138,9 @@ func (p *player) hit(client int) bool {
 	return p.first.fired() && p.fault.Target == fault.Store
 }
 
-// scope reports whether the faults so far have hit a client of the given acquires, only another
-// client, or nobody. The checker allows a call the most time in the first case, and the least in
-// the last.
+// scope returns whom the faults so far have hit: a client of the given acquires (ThisClient), only
+// another client (OtherClient), or nobody (NoFault). The checker's time limit for a call depends on
+// the scope. It is longest for ThisClient and shortest for NoFault.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
@@ -160,10 +158,9 @@ func (p *player) victimTimeout() time.Duration {
 	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
-// sessionAtRisk returns for how much longer the victim's session may expire because of the
-// heartbeats that it missed during the fault. The result is 0 or less if there is no such risk. In
-// some libraries all leases of a client belong to one session with the store, so its expiry would
-// also end leases that were granted after the fault.
+// sessionAtRisk returns for how much longer the victim's session may still expire, after it missed
+// heartbeats during the fault. The result is 0 or less if there is no such risk. The risk matters
+// because the end of a session also ends leases that were granted after the fault.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {
@@ -178,9 +175,9 @@ func (p *player) requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(p.Log(since), func(q wire.Request) bool { return q.Client != client || q.Background })
 }
 
-// polled reports whether a client has sent the same request twice since a time. A waiter that does
-// so has been refused once, and is polling. Requests in an unknown protocol do not count, because
-// their texts cannot be compared.
+// polled reports whether a client has sent the same request twice since the given time. A waiter
+// that repeats a request has been refused once, and is polling. Requests in an unknown protocol do
+// not count, because their texts cannot be compared.
 func (p *player) polled(client int, since time.Duration) bool {
 	seen := map[string]bool{}
 	return slices.ContainsFunc(p.requests(client, since), func(q wire.Request) bool {
@@ -207,13 +204,15 @@ func (p *player) silent() bool {
 	return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
 }
 
-// settled reports whether the victim has reacted to the start or the end of the fault, whichever
-// was later. Two things must be true for that. Each call of the victim has returned or is polling
-// again, and the request that the fault hit has a reply. A victim that has just been restarted has
-// nothing to react to.
+// settled reports whether the victim has finished reacting to the fault.
 func (p *player) settled() bool {
+	// The victim reacts to the start of the fault, or to its end if it has ended.
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
+	// The victim has not settled while one of its calls has neither returned nor gone back to
+	// polling.
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
+	// Nor has it settled while a request that the fault hit has no reply.
 	inFlight := func(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
+	// A victim that has just been restarted (p.cold) has nothing to react to.
 	return p.cold || !some(pending, p.of[victim]) && !slices.ContainsFunc(p.requests(victim, p.began), inFlight)
 }

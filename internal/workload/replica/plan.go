@@ -31,17 +31,17 @@ type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 
 // A CrashFunc plays a probe in which a replica crashes while it works, and returns the checked
 // result. It stores in the profile m how long the other replicas needed to take over the work. s is
-// the scenario without a probe. If the argument strict is true, the replicas get no extra time to
-// become ready before the crash.
+// the scenario without a probe.
+//
+// If nobody takes over, a CrashFunc may try again, and give the replicas more time to become ready
+// before the crash. It must not do so if the argument "strict" is true.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
 
-// Measure measures an application with two runs. The result named calm is the run without a fault,
-// and its Scenario.Probe has the profile. The result named crash comes from measureCrash. It is nil
-// if the run without a fault already has a violation other than a replica's exit with an error,
-// because faults would then show nothing new. Measure returns the errors of the two functions that
-// are passed in.
+// Measure measures an application with two runs. The result "calm" is the run without a fault, and
+// its Scenario.Probe has the profile. The result "crash" is the run that measureCrash returns. It
+// may be nil if the run without a fault already has a violation.
 func Measure(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, strict bool, measureCrash CrashFunc,
 ) (calm, crash *executor.Result, err error) {
@@ -50,24 +50,24 @@ func Measure(
 		return nil, nil, err
 	}
 	workload.Judge(ctx, calm)
-	// Go on if a replica has merely exited with an error, because that says nothing about what the
-	// other replicas do under faults.
+	// After a violation without a fault, a crash would show nothing new, so stop here. A replica
+	// that has merely exited with an error is an exception: the other replicas can still be tested.
 	grave := func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }
 	if slices.ContainsFunc(calm.Verdict.Symptoms, grave) {
 		return calm, nil, nil
 	}
 	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile, strict)
-	// If the run without a fault had a violation, that violation has probably caused the error. Drop
-	// the error then, so that the violation is reported.
+	// If the run without a fault had a violation, the same problem has probably made measureCrash
+	// fail. Drop the error in that case, so that the violation is reported.
 	if err != nil && (calm.Outcome.Status != executor.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
 	return calm, crash, nil
 }
 
-// PlayCrash plays and checks the probe of s. It repeats the probe if the server does not start, or if
-// the function "hit" reports that the crash came at the wrong moment. It makes at most
-// workload.Attempts runs. It returns the last of them.
+// PlayCrash plays and checks the probe of s, and returns the last run. It repeats the probe if the
+// server does not start, or if hit(r) is false, which means that the crash came at the wrong moment.
+// It makes at most workload.Attempts runs.
 func PlayCrash(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, hit func(*executor.Result) bool,
 ) (r *executor.Result, err error) {
@@ -116,11 +116,11 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 	return nil
 }
 
-// Run plans the two probes that have no fault, calls planFaults to plan the probes that have one, and
-// runs them all. lease is the TTL with which the probes are checked. Run uses it to estimate how long
-// they will take.
+// Run plans the two probes that have no fault, calls planFaults to plan the probes that have one,
+// and runs them all. The argument "lease" is the ttl with which the probes are checked. It serves
+// only to estimate how long the probes will take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
-	// A run that ends early may still get a summary, which then needs this note too.
+	// Add the note on every return, because an exploration that ends early may still get a summary.
 	defer e.noteFailsIfHeld()
 	if e.crash == nil {
 		e.Adopt(e.Calm)
@@ -135,9 +135,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 		return err
 	}
 	e.adoptViolations()
-	// A probe lasts about as long as the run with the crash did. The estimate assumes that the probes
-	// run in waves of one probe for each worker. One more wave is added for the runs that confirm the
-	// findings.
+	// Estimate the duration. A probe lasts about as long as the run with the crash did. The probes
+	// are assumed to run in waves, in which each worker runs one probe. One more wave is added for
+	// the runs that confirm the findings.
 	each := timing.ApplicationProbe(e.crash.Counters.Wall, limits.WorkLimit(e.Profile, lease))
 	probes := len(e.Selected())
 	workers := e.Workers(executor.Fresh)
@@ -148,9 +148,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	return e.RunAll(ctx)
 }
 
-// noteFailsIfHeld adds a note if any probe was checked with a profile that has Work.FailsIfHeld set,
-// whether or not a replica failed in that probe. The flag makes the checker excuse a replica that
-// fails before it has worked.
+// noteFailsIfHeld tells the user if any probe was checked with Work.FailsIfHeld set in its profile.
+// With that flag, the checker excuses a replica that fails before it has worked. The note is added
+// even if no replica was excused.
 func (e *Planner) noteFailsIfHeld() {
 	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.Plan(), assumed) {
@@ -159,12 +159,12 @@ func (e *Planner) noteFailsIfHeld() {
 	}
 }
 
-// adoptViolations counts the runs of the measurement that have a violation as runs of their probes.
+// adoptViolations makes sure that a violation which was seen while measuring is reported. It adopts
+// each run with a violation: the run then counts as if it had been a planned run of its probe.
 func (e *Planner) adoptViolations() {
 	for _, r := range e.Crashes {
-		// A missing takeover (verdict.Stuck) counts only in the last run with a crash, which has
-		// waited for longer than any probe will. In an earlier run, the surviving replica may not
-		// have been ready yet.
+		// A missing takeover (verdict.Stuck) counts only in the last run with a crash. In an earlier
+		// run, the surviving replica may not have been ready yet.
 		counts := func(s verdict.Symptom) bool { return s.Violates() && (r == e.crash || s.Kind != verdict.Stuck) }
 		if slices.ContainsFunc(r.Verdict.Symptoms, counts) {
 			e.Adopt(r)
@@ -181,7 +181,7 @@ func (e *Planner) adoptViolations() {
 // protocol. It records the faults of the remaining probes as unsupported.
 func (e *Planner) AddSupported(probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // cannot fail, because the measurement has used the backend
-	lacks, _ := world.Lacks(kind, e.Subject)                // if this fails, an unsupported probe fails when it is played
+	lacks, _ := world.Lacks(kind, e.Subject)                // after an error here, an unsupported probe is planned, and fails when played
 	parsed := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return !q.Opaque })
 	conflicts := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return q.Conflicts })
 	for _, p := range probes {

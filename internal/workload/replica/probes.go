@@ -47,16 +47,15 @@ func Amount(info faulttable.Info, lease time.Duration) int64 {
 	case info.Span == faulttable.Instant:
 		return int64(timing.LeaderClockShift(lease))
 	}
-	// A temporary offset sets the clock behind. A clock that was set ahead would jump back when the
-	// fault ends, and an application that schedules its work by that clock would then sleep for
-	// longer than the probe lasts.
+	// What remains is a clock offset that ends with the fault. Set the clock behind, not ahead. A
+	// clock that was ahead would jump back when the fault ends. An application that schedules its
+	// work by that clock would then sleep for longer than the probe lasts.
 	return -int64(timing.LeaderClockShift(lease))
 }
 
-// BreaksConnections reports whether f breaks the connections of replicas that keep running, as a
-// disconnect, a restart of the server or a failover does. Such a fault can do harm even if it is
-// short. It therefore gets two probes: one in which it is brief, and one with the reaction
-// script.Long in which it lasts.
+// BreaksConnections reports whether f breaks the connections of replicas that keep running. Examples
+// are a disconnect, and a restart or failover of the server. Even a short fault of this kind can do
+// harm. So it gets two probes: a short one, and a long one with the reaction script.Long.
 func BreaksConnections(f fault.Fault) bool {
 	return faultinfo.Span(f) == faulttable.Recovering && faultinfo.Impact(f) != faulttable.Kills
 }

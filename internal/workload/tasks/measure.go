@@ -24,14 +24,14 @@ const sampleTasks = 10
 // watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
 // in the set-up, it stops the script with a set-up error.
 func (g *group) firstRun() {
-	// Let one replica run alone at first. A reply such as 0 may be a refusal or an ordinary result. A
-	// replica without a rival is not refused, so the classifier (g.requests) learns that the replies
-	// it gets now are ordinary.
+	// Let one replica run alone at first. Some replies are ambiguous: a 0 from the server may be a
+	// refusal or an ordinary result. Nobody competes with a lone replica, so g.requests can learn
+	// from it which ambiguous replies are ordinary.
 	first := g.Replicas()[0]
 	g.startFirst(replica.FirstUnits)
 	g.learnSubmissions()
-	// Stop that learning before the others start, because from then on a reply such as 0 may mean
-	// that the first replica has lost the race for a task.
+	// Stop learning before the other replicas start. From then on, an ambiguous reply may mean that
+	// the first replica has lost the race for a task.
 	g.requests.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
@@ -42,7 +42,7 @@ func (g *group) firstRun() {
 	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
 		g.Stop(g.Failure(first, "no task was done within a minute; check --done"))
 	}
-	// Try again to learn how the load prints IDs, in case the first few tasks were not enough.
+	// Call learnSubmissions again, in case the first few tasks did not show how the load prints IDs.
 	g.learnSubmissions()
 	if why := g.explainTasks(); why != "" {
 		g.Stop(g.Failure(first, "%s", why))
@@ -80,10 +80,10 @@ func (g *group) measureTasks() (m history.Work) {
 	}
 	process := runs[0].Process
 	m.Startup = history.Duration(runs[0].From - process.From)
-	// The application is a job if the process that took the first task has exited successfully, as a
-	// cron job does. If other processes of a job have failed, they are assumed to have failed because
-	// another process held a lock.
+	// The application is a job, like a cron job, if the process that took the first task has exited
+	// successfully.
 	m.Job = process.To != history.Forever && !process.Failed
+	// If a process of a job has failed, assume that it failed because another process held the lock.
 	failed := func(r *replica.Replica) bool { return r.StatusLocked().Failures > 0 }
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
 	measureRequests(&m.Tasks, requests, runs, g.Secrets())
@@ -138,9 +138,9 @@ func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 }
 
 // TooShort reports whether the profile shows that tasks are too short for a fault to hit them. A
-// script injects its fault only after it has seen a task begin, and it may see that up to
-// limits.WorkSlack late. If the user gave no --done, the length of tasks is unknown, and TooShort
-// returns false.
+// script injects its fault when it sees a task begin, which can be up to limits.WorkSlack late. A
+// short task may be over by then. TooShort returns false if the user gave no --done, because the
+// length of tasks is then unknown.
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
 // missedTask reports whether the fault of a probe in the step Work came too late to interrupt a task,
@@ -152,6 +152,6 @@ func missedTask(r *executor.Result) bool {
 		return false
 	}
 	t, _ := Redelivery(r)
-	// A crash has also missed if the victim still finished the task, just before the process died.
+	// A crash has also come too late if the victim finished the task just before its process died.
 	return t == nil || p.Fault.Effect == fault.Crash && t.Runs[0].To != history.Forever
 }

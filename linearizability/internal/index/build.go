@@ -21,28 +21,27 @@ type builder struct {
 	processes map[int]*process
 	// open has, for each client, the calls that are in progress.
 	open map[int][]*Call
-	// active has, for each client, the grants that have not ended by a release, a loss signal or a
-	// crash. A grant that has only expired is still active, because its holder has yet to get the
-	// loss signal.
+	// The map active has, for each client, the grants that have not ended by a release, a loss
+	// signal or a crash. An expiry does not remove a grant; see endHold.
 	active map[int][]*Grant
 }
 
-// A process is a sequence of operations of one client. As in the testing tool Jepsen, a client
-// continues as a new process after a crash, or after an acquire or a release with an unknown
-// outcome.
+// A process is a sequence of operations of one client, and not a process of the operating system. A
+// client continues under a new process number after a crash, and after an acquire or a release with
+// an unknown outcome. The convention comes from the testing tool Jepsen.
 type process struct {
 	client int
 	// crashes is how often the client had crashed before the first event of the process. Any
 	// further crash ends the process.
 	crashes int
-	// The field ended is true if an acquire or a release had an unknown outcome, so that the process
-	// must not acquire again.
+	// The field ended is true if an acquire or a release had an unknown outcome. The process must
+	// not acquire again after that.
 	ended bool
 }
 
 // New validates h and returns its index. If h is malformed, New returns an error together with a
-// partial index. That index covers the events before the offending event, and its Bounds have not
-// been derived.
+// partial index, which covers the events before the offending event. In a partial index, the field
+// Bounds of each grant is not filled in.
 func New(p *history.Params, h history.Events) (*Index, error) {
 	x := &Index{
 		Events:  h,
@@ -78,9 +77,9 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		}
 	}
 
-	// Derive what depends on the whole history. Only in the history of a probe does a recorded
-	// fault excuse anything.
+	// Derive what depends on the whole history.
 	x.collectPauses(p)
+	// Faults of the server excuse a lock only in the history of a probe.
 	if p.Kind.IsProbe() {
 		x.addServerFaults()
 	}
@@ -121,9 +120,9 @@ func (b *builder) add(i int, e *history.Event) error {
 	case history.OpCrash:
 		b.crash(i, e)
 	case history.OpGiveUp:
-		// A give-up cancels the calls that its process has open on the lock. It also cancels the
-		// client's open calls on the lock that only probes make, such as a reentrant acquire, because
-		// those calls belong to no process.
+		// A give-up cancels the calls that its process has open on the lock. Calls that only probes
+		// make, such as a reentrant acquire, belong to no process. Any give-up of their client on
+		// the lock cancels them.
 		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
 	default:
 		return b.update(i, e, g)
@@ -131,9 +130,9 @@ func (b *builder) add(i int, e *history.Event) error {
 	return nil
 }
 
-// addOfProbe adds an event that matters only in a probe (see history.Op.OfProbe). Only the calls
-// among these events are indexed, such as a manual renewal or a reentrant acquire. They belong to
-// no process, so a result is matched with its invoke by client, operation and lock.
+// addOfProbe handles an event that matters only in a probe (see history.Op.OfProbe). Some of these
+// events begin or end a call, such as a manual renewal or a reentrant acquire. Only those calls are
+// added to the index.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
 	case !b.params.Kind.IsProbe():
@@ -143,13 +142,13 @@ func (b *builder) addOfProbe(i int, e *history.Event) {
 	case e.Phase == history.Invoke:
 		b.begin(i, e)
 	default:
+		// These calls belong to no process, so match the result by operation and lock.
 		b.end(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
 	}
 }
 
-// checkProcess returns an error if the process of e belongs to another client or has crashed. A
-// read or a write of the protected resource may follow a crash, because it may have been in flight.
-// checkProcess also registers a process that is new.
+// checkProcess returns an error if the process of e belongs to another client or has crashed. It
+// registers the process if it is new.
 func (b *builder) checkProcess(e *history.Event) error {
 	p := b.processes[e.Process]
 	crashes := len(b.crashes[e.Client])
@@ -159,6 +158,8 @@ func (b *builder) checkProcess(e *history.Event) error {
 	case p.client != e.Client:
 		return fmt.Errorf("process %d belongs to c%d", e.Process, p.client)
 	case p.crashes < crashes && e.Op != history.OpRead && e.Op != history.OpWrite:
+		// Only a read or a write of the protected resource may follow a crash, because it may have
+		// been in flight.
 		return fmt.Errorf("process %d has crashed", e.Process)
 	}
 	return nil
@@ -191,9 +192,8 @@ func (b *builder) lock(name string) *Lock {
 	return b.ByName[name]
 }
 
-// isOf reports whether the event e belongs to the open call k. Both must have the same operation.
-// If k acts on a grant, e must name that grant. Otherwise e must have the same process and lock as
-// k.
+// isOf reports whether the event e belongs to the open call k. A call on a grant is identified by
+// its operation and grant, and any other call by its operation, process and lock.
 func isOf(e *history.Event, k *Call) bool {
 	if k.Grant != 0 {
 		return k.Op == e.Op && k.Grant == e.Grant
@@ -261,7 +261,8 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
 		k.Canceled = k.From
 	}
-	// An acquire must not wait at all if its own process has closed the client before.
+	// If this process made the client's latest close, the acquire must not wait at all. Its own
+	// invoke then counts as the moment of giving up.
 	closes := b.closes[e.Client]
 	if e.Op == history.OpAcquire && len(closes) > 0 && b.Events[closes[len(closes)-1]].Process == e.Process {
 		k.GiveUpEvent = i
@@ -274,9 +275,9 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	return k
 }
 
-// end ends each open call of e's client that satisfies the predicate matches. e is either the
-// result of those calls or a crash, which leaves them without a result. end returns the last call
-// that it ended, or nil if no call matched.
+// The method end ends each open call k of e's client for which matches(k) is true. e is either the
+// result of those calls or a crash, which leaves them without a result. The method returns the last
+// call that it ended, or nil if there was none.
 func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
 	for _, k := range b.open[e.Client] {
 		if matches(k) {
@@ -293,10 +294,10 @@ func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *
 	return last
 }
 
-// addAttempt adds k to the Attempts of its lock if k belongs there: if k is an acquire that gave no
-// grant, or if the result of k names a holder. An acquire that the history marks as never applied
-// is left out, because it cannot have changed the lock.
+// addAttempt adds k to the Attempts of its lock if k is an acquire that gave no grant, or if the
+// result of k names a holder.
 func (b *builder) addAttempt(k *Call) {
+	// An acquire that the store never applied cannot have changed the lock, so it does not count.
 	ungranted := k.Op == history.OpAcquire && !k.Succeeded() && !k.Result.NotApplied
 	if ungranted || k.Result.Holder != nil {
 		l := b.lock(k.Lock)
@@ -312,8 +313,8 @@ func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
-		// Once GiveUpEvent is a give-up, it does not change any more. If it is only a close, a later
-		// give-up or close replaces it.
+		// Make e the event that tells the acquire to stop waiting, unless an earlier give-up has
+		// told it so. An earlier close is replaced.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}
@@ -365,13 +366,12 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 		g.Extended = max(g.Extended, sent)
 	case e.Op == history.OpRenew && e.Phase == history.Fail:
 		g.addLoss(i)
-		// g.Refusal must prove that the store has dropped the lease. A library may refuse to renew an
-		// expired lease without asking the store, so a failure counts only if the lease cannot have
-		// expired by the holder's clock.
-		//
-		// The first failure that counts is kept, with one exception. A renewal that was invoked at the
-		// very instant of the grant may have preceded the grant, so a later failure replaces it.
+		// g.Refusal is the first failed renewal that proves that the store has dropped the lease. A
+		// renewal that was invoked at the very instant of the grant may have preceded the grant, so
+		// let a later failure replace it.
 		first := g.Refusal == &noCall || g.Refusal.From <= g.Acquire.To
+		// A library may refuse to renew an expired lease without asking the store. So a failure
+		// proves something only if the lease cannot have expired by the holder's clock.
 		if first && g.Expire == Never && k.To < g.Extended+OrForever(b.params.Promises.ShortestHold) {
 			g.Refusal = k
 		}
@@ -399,8 +399,8 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 			g.LostEvent = i
 		}
 		b.endHold(i, e, g)
-		// The signal may have come before it was recorded. The hold is certain only until the
-		// earliest time of the signal.
+		// The loss signal may have come some time before it was recorded. End the hold at the
+		// earliest time at which the signal may have come.
 		h.To = min(h.To, max(h.From, e.Earliest()))
 	case history.OpResume:
 		if h.Ended < 0 || g.GivenUp() != Never {
@@ -408,8 +408,8 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		}
 		g.Expire = Never
 		g.Lost = Never
-		// The holder may have been told that its lease is valid after the old hold had ended. That
-		// answer would describe the resumed lease, so it must not confirm the old hold.
+		// An OpAsk event just before this one may have set Confirmed in the old hold. That answer
+		// was about the resumed lease, so clear the field.
 		h.Confirmed = 0
 		// The new hold gets no token, because the library may have taken a new lease.
 		b.beginHold(i, e, g)
@@ -451,9 +451,7 @@ func (b *builder) beginHold(i int, e *history.Event, g *Grant) *Hold {
 }
 
 // endHold ends the current hold of g with the event e, unless the hold has already ended. It also
-// removes g from the active grants, unless e is an expiry. After an expiry the holder must still
-// get the loss signal, unless its client crashes or is closed first. So g stays active, in order to
-// record such a crash or close.
+// removes g from the active grants, unless e is an expiry.
 func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 	if h := g.LastHold(); h.Ended < 0 {
 		h.To = e.Time()
@@ -461,6 +459,8 @@ func (b *builder) endHold(i int, e *history.Event, g *Grant) {
 		h.Ended = i
 		h.EndOp = e.Op
 	}
+	// After an expiry, the holder must still get a loss signal, unless its client crashes or is
+	// closed first. Keep g active, so that such a crash or close is recorded in g.
 	if e.Op != history.OpExpire {
 		b.active[g.Client] = slices.DeleteFunc(b.active[g.Client], func(o *Grant) bool { return o == g })
 	}

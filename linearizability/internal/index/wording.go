@@ -40,9 +40,8 @@ func DetailSuffix(detail string) string {
 }
 
 // CountNote returns a suffix such as " (the first of 3)", for a message that describes only one of
-// several violations. The argument count is their number. The argument which says how that
-// violation was chosen, such as "first" or "worst". The suffix is empty unless there are several
-// violations.
+// several violations. In this example, the arguments are "first" and 3. The suffix is empty if there
+// is at most one violation.
 func CountNote(which string, count int) string {
 	if count <= 1 {
 		return ""

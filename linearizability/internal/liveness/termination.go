@@ -21,12 +21,13 @@ var terminationRules = []timeline.Rule{
 	{Property: verdict.CallReturns, Check: requestsEnd},
 }
 
-// callReturns checks that each call returns within p.CallLimit, once the faults have healed. A
-// blocking acquire may wait for any time, so its limit counts only from when it is canceled.
+// callReturns checks that each call returns within p.CallLimit, once the faults have healed.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		open := index.Span{From: k.From, To: min(k.To, p.End)}
 		if k.Waits() {
+			// A blocking acquire may wait indefinitely, so its time counts only from its
+			// cancellation.
 			open.From = k.Canceled
 		}
 		if open.From == index.Never {
@@ -43,8 +44,7 @@ func callReturns(p *timeline.Pass) {
 }
 
 // callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the
-// end of its lease explains the error. A blocking acquire may give up and report that the lock is
-// held, but not so soon that it has not waited at all.
+// end of the lease explains the error.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
@@ -53,6 +53,8 @@ func callSucceeds(p *timeline.Pass) {
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
 		switch {
 		case k.Waits() && k.Refused() && k.To-k.From < limits.ShortestWait(p.PollEvery):
+			// A blocking acquire may give up and report that the lock is held, but it must wait
+			// first.
 			s.Kind = verdict.NoWait
 			s.Note = "gives up at once"
 			p.Report(s, []int{k.Ended}, "was refused by a blocking acquire after only %s", index.Text(k.To-k.From))
@@ -69,13 +71,13 @@ func callSucceeds(p *timeline.Pass) {
 	}
 }
 
-// disturbed reports whether a fault may explain an error of the call k. In general, any fault that
-// began before k ended may do so, because it is unknown how long a client needs to reconnect. But a
-// grant proves that the client has reconnected. So for a call on a grant, such as a release, a
-// fault counts only if it was not yet over when the acquire of that grant began.
+// disturbed reports whether a fault may explain an error of the call k. Even a fault that ended long
+// ago may do so, because it is unknown how long a client needs to reconnect.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
+		// k is a call on a grant, such as a release. The grant proves that the client has
+		// reconnected, so ignore the faults that were over before its acquire began.
 		since = g.Acquire.From
 	}
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
@@ -88,8 +90,8 @@ func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
-// out. Only the last part of a long call counts, of the length p.Period. If a request had timed out
-// before that and caused the error, the call would have returned earlier.
+// out. Only the stalls within p.Period before the call's return count. If an earlier timeout had
+// caused the error, the call would have returned earlier.
 func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
 }
@@ -101,8 +103,8 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 		if h.Grant.ID != k.Grant {
 			return false
 		}
-		// The lease has certainly ended if it was reported lost, or if the hold ended or another client
-		// took the lock over before k began.
+		// The lease has ended if it was reported lost. It has also ended if, before k began, the
+		// hold ended or another client took the lock over.
 		_, lost := p.LostAt(h)
 		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
 		// It may also have expired unnoticed, or have been released by a thread that shares it.
@@ -110,9 +112,7 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	})
 }
 
-// ReplicaSucceeds checks that no replica exits with an error before the first fault. Some
-// applications report a held lock by exiting with an error. Such an exit is allowed if the process
-// has not worked, because a process that has worked did get the lock.
+// ReplicaSucceeds checks that no replica exits with an error before the first fault.
 func ReplicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // by client: whether its current process has worked
 	for i, e := range p.Index.Events {
@@ -127,6 +127,8 @@ func ReplicaSucceeds(p *timeline.Pass) {
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
+			// Some applications exit with an error if the lock is held. That excuses only a process
+			// that has not worked, because a process that has worked did get the lock.
 		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
@@ -156,9 +158,9 @@ func requestsEnd(p *timeline.Pass) {
 	}
 }
 
-// idleSince reports whether a client is done with a lock at the given time: it has made calls on
-// the lock, all of them have returned, and it has given up every grant. If so, the result since is
-// when the last of those calls returned.
+// idleSince reports whether a client is done with a lock at the given time: it has made calls on the
+// lock, all of them have returned, and it has given up every grant. If so, idleSince also returns
+// the time at which the last of those calls returned.
 func idleSince(p *timeline.Pass, client int, lock string, at time.Duration) (since time.Duration, ok bool) {
 	for _, k := range p.Calls {
 		if k.Client == client && k.Lock == lock && k.From <= at {

@@ -25,10 +25,10 @@ const (
 	// the previous window. Porcupine gets one window at a time, because its time and memory grow
 	// with the square of the number of holds.
 	windowSize = 512
-	// callSteps is how many steps of the model one call of porcupine may take.
+	// callSteps is how many steps of the model porcupine may take each time that it is run.
 	callSteps = 200_000
-	// windowSteps is how many steps all calls for one window may take together. Shrinking a
-	// conflict takes many calls.
+	// windowSteps is how many steps porcupine may take for one window in total. Shrinking a conflict
+	// runs porcupine many times.
 	windowSteps = 20 * callSteps
 	// shownHolds is how many holds a visualization has around a conflict.
 	shownHolds = 40
@@ -37,10 +37,9 @@ const (
 // Conflict checks whether the holds of one lock are linearizable for m. The holds must have
 // distinct IDs. It returns nil if they are linearizable.
 //
-// Otherwise it returns a conflict: a subset of the holds that shows the failure, and would no
-// longer show it if any hold were left out. The first element is the latest hold, whose acquire or
-// report completed the conflict. If the grants alone are linearizable, the conflict lists only the
-// offending reports, and not the holds that they contradict.
+// Otherwise it returns a conflict: the few holds that are to blame, with the latest hold first.
+// These are either grants that contradict each other, or reports that contradict the other holds. In
+// the second case, only the reports are returned.
 //
 // If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
@@ -62,8 +61,9 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 // because porcupine may try every subset of the reports that are concurrent.
 func withoutImpliedReports(holds []*Hold) []*Hold {
 	reports, kept := partition(holds, Reported)
-	// Sort by end, and for equal ends put the shorter report first. A report then contains an
-	// earlier report of the list exactly if that earlier report starts at the same time or later.
+	// Sort by end, and for equal ends put the shorter report first. When the loop reaches a report
+	// r, the reports visited so far end no later than r. So r contains one of them exactly if that
+	// one starts no sooner than r.
 	slices.SortStableFunc(reports, func(a, b *Hold) int {
 		return cmp.Or(cmp.Compare(a.Acquire.To, b.Acquire.To), cmp.Compare(b.Acquire.From, a.Acquire.From))
 	})
@@ -77,24 +77,24 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 	return kept
 }
 
-// windows divides the holds into groups that porcupine can check separately. Each window has up to
-// windowSize consecutive holds, and also the earlier holds that may still affect them (see the
-// function lasting).
+// The function windows divides the holds into groups that porcupine can check separately. Each
+// window has up to windowSize consecutive holds, called its chunk. It also has the earlier holds
+// that may still affect the chunk.
 //
 // A conflict in a window is also a conflict among all holds, because leaving out a hold only leaves
 // the lock free for longer.
 func windows(holds []*Hold) (all [][]*Hold) {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
-	// begins[i] is the earliest time at which the state of the lock matters to chunk i or to a
-	// later chunk. For a report that is the start of its interval, because a hold that ended during
-	// the interval may explain the report.
+	// begins[i] is the earliest time at which the state of the lock matters to chunk i or to a later
+	// chunk.
 	begins := make([]time.Duration, len(chunks))
 	begin := Never
 	for i, chunk := range slices.Backward(chunks) {
 		begin = min(begin, chunk[0].position())
 		for _, h := range chunk {
 			if h.Kind == Reported {
+				// A hold that ended at any time in the report's interval may explain the report.
 				begin = min(begin, h.Acquire.From)
 			}
 		}
@@ -110,9 +110,9 @@ func windows(holds []*Hold) (all [][]*Hold) {
 	return all
 }
 
-// position returns the time by which h is sorted into windows. For a grant or a report, it is the
-// time by which the operation has certainly taken effect. For an indeterminate acquire, it is the
-// earliest time at which the acquire may take effect and so explain a report.
+// position returns the time that decides to which window h belongs. A grant or a report uses the end
+// of its interval, when it has certainly taken effect. An indeterminate acquire uses the start,
+// because it may explain a report from then on.
 func (h *Hold) position() time.Duration {
 	if h.Kind == Indeterminate {
 		return h.Acquire.From
@@ -126,10 +126,11 @@ func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// lasting returns the holds that still matter at the given time. A hold matters if it may last
-// until that time. The last writer that was granted before that time matters too, because later
-// tokens must exceed that writer's token. The given holds must be sorted by position.
+// The function lasting returns the holds that still matter at the given time, chiefly those that may
+// last until then. Its input must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
+	// The last writer that was granted before that time is always kept, because later tokens must
+	// exceed its token.
 	var writer *Hold
 	for _, h := range holds {
 		if h.Kind == Granted && !h.Shared && h.Acquire.To < until {
@@ -137,8 +138,8 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 		}
 	}
 	for _, h := range holds {
-		// Suppose that h was acquired before the last writer, and may have ended. Then h has lost
-		// the lock to that writer, however late h.End.To is.
+		// If h was granted before that writer began its acquire, and h may have ended, then h has
+		// lost the lock to the writer. That is so however late h.End.To is.
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {
@@ -161,18 +162,19 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 	if s.check(holds) == porcupine.Ok {
 		return nil, nil
 	}
-	// Choose the suspects, which are the holds to shrink. Grants and reports cannot be shrunk
-	// together, because dropping a grant could leave a correct report without its explanation. So
-	// if the grants are linearizable by themselves, shrink the reports and keep all other holds.
-	// Otherwise shrink the grants and ignore all other holds.
+	// Choose the suspects, which are the holds to shrink. They are either grants or reports. They
+	// are never both, because dropping a grant could make a correct report look wrong.
 	suspects, rest := partition(holds, Granted)
 	if len(rest) > 0 && s.check(suspects) == porcupine.Ok {
+		// The grants alone are linearizable, so blame the reports. Every check includes all other
+		// holds.
 		suspects, rest = partition(holds, Reported)
 	} else {
+		// Blame the grants, and ignore all other holds.
 		rest = nil
 	}
 	needed := s.shrink(suspects, rest)
-	// shrink treats an undecided check like a failed check, so its result must be confirmed.
+	// The method shrink goes on when porcupine cannot decide, so its result may not be a conflict.
 	if s.check(slices.Concat(rest, needed)) != porcupine.Illegal {
 		return nil, cmp.Or(s.ctx.Err(), ErrTooHard)
 	}
@@ -191,23 +193,22 @@ func partition(holds []*Hold, kind HoldKind) (in, out []*Hold) {
 	return in, out
 }
 
-// shrink returns a minimal subset of the suspects that is not linearizable when it is combined with
-// the holds in rest. The latest hold of the subset comes first. The suspects must be sorted by
-// position.
-//
-// Each round searches for the shortest prefix of the suspects that fails the check. Every check
-// also includes the holds in rest, and the needed holds that earlier rounds have found. The last
-// hold of that prefix is needed for the conflict, and the suspects after it are dropped. A check
-// that porcupine cannot decide counts as failed. Shrinking then goes on, and porcupine can often
-// decide the small set that remains in the end.
+// The method shrink returns a minimal subset of the suspects that, together with the holds in the
+// argument "rest", is not linearizable. The latest hold of the subset comes first. The suspects must
+// be sorted by position.
 func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 	for {
+		// Find the shortest prefix of the suspects that still fails the check. An undecided check
+		// counts as failed, because porcupine can often decide the small set that remains in the
+		// end.
 		n := sort.Search(len(suspects), func(n int) bool {
 			return s.check(slices.Concat(rest, suspects[:n], needed)) != porcupine.Ok
 		})
 		if n == 0 {
 			return needed
 		}
+		// The check passes without the last hold of that prefix, so that hold is needed. The
+		// suspects after it are not.
 		needed = append(needed, suspects[n-1])
 		suspects = suspects[:n-1]
 	}
@@ -227,10 +228,12 @@ func (s *search) check(holds []*Hold) porcupine.CheckResult {
 	return porcupine.Illegal
 }
 
-// withoutTies replaces the times of the operations by their positions in sorted order, so that no
-// two times are equal. Steps at the same instant are sorted by their turn, which is first, anyTurn
-// or last. Porcupine would otherwise try those steps in every order. Steps with anyTurn remain
-// concurrent with each other. withoutTies modifies ops and returns it.
+// withoutTies renumbers the call and return times of the operations as 0, 1, 2 and so on, so that no
+// two times are equal. It modifies ops and returns it.
+//
+// Porcupine would try the operations of one instant in every order. To avoid that, ties are broken
+// by the field step.turn, which says whether an operation comes first, comes last, or may come in
+// any order.
 func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	// An endpoint is the call or the return of an operation.
 	type endpoint struct {
@@ -241,11 +244,12 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	var all []endpoint
 	for i := range ops {
 		turn := ops[i].Input.(step).turn
-		// A step with the turn first or last returns before the next step is called, so that
+		// An operation that comes first or last returns before the next one is called, so that
 		// porcupine cannot reorder the two.
 		call, ret := 2*i, 2*i+1
 		if turn == anyTurn {
-			// All calls come before all returns, so that these steps overlap.
+			// These operations must stay concurrent, so put all their calls before all their
+			// returns.
 			call, ret = 0, 1
 		}
 		all = append(all, endpoint{&ops[i].Call, turn, call}, endpoint{&ops[i].Return, turn, ret})
@@ -259,16 +263,18 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	return ops
 }
 
-// limited returns a copy of spec that charges each step to the budget of s. The copy is for one
-// call of porcupine, with the given number of operations. It rejects every step once the call has
-// taken callSteps steps, the budget is spent, or the context is done. Porcupine then soon answers
-// "not linearizable". So the caller must ignore the answer if the returned function exhausted
-// reports true.
+// The method limited returns a copy of spec that charges each step to the budget of s. The copy is
+// for one run of porcupine, with the given number of operations.
+//
+// The returned function reports true once that run has taken callSteps steps, the budget is spent,
+// or the context is done. From then on the copy rejects every step, which makes porcupine stop soon.
+// Porcupine then answers "not linearizable", and the caller must ignore that answer.
 //
 // s.left needs no mutex, because porcupine calls a model from one goroutine and waits for that
 // goroutine.
 func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Model, exhausted func() bool) {
-	// A step costs more in a large window, because porcupine copies a bit for each operation.
+	// A step costs more in a large window, because at each step porcupine copies a bit set that
+	// grows with the number of operations.
 	cost := 1 + operations/(8*windowSize)
 	step := spec.Step
 	stopAt := max(0, s.left-callSteps)

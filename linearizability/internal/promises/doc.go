@@ -12,16 +12,16 @@
 // A case is one occasion on which a property could have failed, such as one wait for the lock. A
 // history does not show everything: a release that got no reply may or may not have freed the lock.
 // The checker then assumes whichever is better for the lock, and calls the case exempt. So a
-// reported violation is real, and weaker promises never cause more violations.
+// reported violation is real.
 //
 // Each check tallies its cases, that is, counts them in an index.Tally. A case that was judged is
 // tallied as index.NotExempt, and an exempt case under its reason. The tally is reported as the
 // evidence for the result. docs/reference/evidence.md defines the cases of each property, and the
 // exemptions.
 //
-// A stall of the host extends the deadlines of all clients. Package linearizability first checks a
-// property as if there had been no stalls, and allows for the stalls in a second pass only if the
-// first pass finds a violation.
+// A client cannot act while the host stalls, so a stall should not count against its time limits.
+// Package linearizability first checks a property as if there had been no stalls. If the
+// property fails, it checks again with the time limits extended by the stalls.
 //
 // # Terms
 //
@@ -33,15 +33,16 @@
 //     holds a lock, without acquiring the lock.
 //   - A call is in doubt if its outcome is unknown: its requests may or may not take effect.
 //   - The attempts of a lock are the acquires that failed or are in doubt, and the inspects that
-//     named a holder. A revived attempt is not a real call. It stands for a delayed request of an
-//     acquire. Such a request may take the lock again after the acquire has returned (see
-//     [history.Cleanup]).
-//   - A client is disturbed while it is paused, or while a fault may keep it from the store. All
-//     faults have healed, that is, ended, at the time Params.HealAt. A client has a slow link if
-//     its round trip to the store, even without faults, is longer than the promised MaxRoundTrip.
-//   - The record of a lock is its entry in the store. Tampering is a change of the record from
-//     outside, that is, not by a client. It leaves the record damaged until a writer that began its
-//     acquire afterwards is granted the lock. An epoch is the time from one tampering to the next.
+//     named a holder.
+//   - A delayed request of an acquire may take the lock after the acquire has returned (see
+//     [history.Cleanup]). The index represents that request by a made-up call, a revived attempt.
+//   - A client is disturbed while it is paused, or while a fault may keep it from the store.
+//   - A fault has healed when it has ended. All faults have healed at the time Params.HealAt.
+//   - A client has a slow link if its round trip to the store, even without faults, is longer than
+//     the promised MaxRoundTrip.
+//   - Tampering is a change of a lock's record in the store by something other than a client. The
+//     record then counts as damaged, until the lock is granted to a writer whose acquire began
+//     after the tampering. An epoch is the time from one tampering to the next.
 //
 // # Conventions
 //

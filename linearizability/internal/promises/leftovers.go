@@ -13,9 +13,9 @@ import (
 // waiters. This file computes how long such leftovers may last, so that the checks of other files
 // do not blame the lock for the delay.
 
-// handOffTrips returns the part of the time limit for a hand-off that depends on the network: the
-// round trip of the slowest client, which may be next in line, times the promised number
-// HandOffRoundTrips. It returns 0 if the round trips are unknown.
+// handOffTrips returns how long the round trips of a hand-off may take, or 0 if the clients' round
+// trips are unknown. The lock promises their number (HandOffRoundTrips). Each is taken to last as
+// long as that of the slowest client, because that client may be next in line.
 func handOffTrips(p *history.Params) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
@@ -27,35 +27,37 @@ func handOffTrips(p *history.Params) time.Duration {
 // entry behind in the queue of waiters (see place.dead).
 func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
 
-// withdrawnBy returns the time by which the client of t, an acquire in doubt, has withdrawn t. To
-// withdraw an acquire is to undo whatever it may have written, so that it no longer occupies the
-// lock. A lock that promises Withdraws keeps trying to do that for the promised time. A client that
-// is disturbed needs a few round trips after the end of the disturbance:
+// withdrawnBy returns the time by which the client has withdrawn t, an acquire in doubt. To withdraw
+// an acquire is to undo whatever it may have written, so that it no longer occupies the lock. The
+// promise Withdraws says for how long a client keeps trying to do that. A disturbed client needs a
+// few round trips after the disturbance ends:
 //
 //	disturbance    [==========================]
 //	acquire     |------given up|              |-round trips-|    withdrawn by here
 //	               |<---------- at most Withdraws --------->|
 //
-// withdrawnBy returns index.Never if the client cannot be relied on to withdraw t. That is so if
-// the lock does not promise both Withdraws and HandOff, if t is a revived attempt, or if the server
-// was slow. It is also so if the client crashed, was denied access to the store, or was disturbed
-// for longer than the lock keeps trying.
+// The result is index.Never if the client cannot be relied on to withdraw t.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
+	// There is no time limit without both promises. Nor is there one for an acquire that never
+	// returned, for a revived attempt, or for an acquire during which the server was slow.
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	// The withdrawal lies within [began, done]. Without a fault, the client begins when its caller
-	// stops waiting. With a fault, the client may begin earlier, as soon as a request has failed. It
-	// may also finish later.
+	// The withdrawal lies within [began, done]. Without a fault, the client begins to withdraw when
+	// its caller stops waiting.
 	began := x.WaitEnd(t)
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {
 		if affects(d, t.Client, t.From, done) {
+			// The client may begin as soon as a request fails, and may finish only after the
+			// disturbance.
 			began = min(began, max(d.From, t.From))
 			done = max(done, d.To+handOffTrips(p))
 		}
 	}
 	done += x.TimerSlack
+	// The withdrawal may fail if it takes longer than the client keeps trying, if the client
+	// crashes, or if the store denies the client access.
 	if done-began > p.Promises.Withdraws || x.crashesBy(t, done) || !undisturbed(p.Denials, t.Client, t.From, done) {
 		return index.Never
 	}
@@ -78,23 +80,22 @@ type place struct {
 	dead bool
 }
 
-// places returns the place of each acquire of l. Even a try has a place, because a try may join the
-// queue after it has lost a race for the lock.
-//
-// A place normally ends soon after its call, because leaving the queue takes as long as joining it.
-// A dead place may last until the lock is granted to a writer that began its acquire later. Only
-// such a grant shows that the entry is no longer in the way.
+// The method places returns the place of each acquire of l. Even a try has a place, because a try
+// may join the queue after it has lost a race for the lock.
 func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
 	}
-	// gone(t) is the time by which every entry that was in the queue at the time t is gone. Without
-	// StrictOrder, a try or a wait with a limit may pass the queue, so their grants show nothing.
+	// gone(t) is the time by which every entry that was in the queue at the time t is gone. That is
+	// when the lock is granted to a writer whose acquire began after t. Without the promise
+	// StrictOrder, a try or a wait with a time limit may jump the queue, so such writers do not
+	// count.
 	gone := x.WritersAfter(l, !p.Promises.StrictOrder)
 	disturbances := x.disturbances(p)
 	var all []place
 	for _, k := range l.Acquires {
-		// The variable left is the time by which the acquire has left the queue.
+		// The variable left is the time by which the acquire has left the queue. That is normally
+		// soon after the call, because leaving the queue takes as long as joining it.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
 		dead := slowLink(p, k.Client) || x.unmeasured(k) != index.NotExempt
 		if k.Returned() && k.InDoubt() {
@@ -108,12 +109,13 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 		for _, d := range disturbances {
 			if affects(d, k.Client, k.From, left) {
 				dead = true
-				// A delayed request may still add the entry until the disturbance ends.
+				// The request that adds the entry may be delayed until the disturbance ends.
 				left = max(left, d.To)
 			}
 		}
 		dead = dead || x.crashesBy(k, left)
 		if dead {
+			// The entry may stay in the queue until a later grant shows that it is gone.
 			left = gone(left)
 		}
 		all = append(all, place{index.Span{From: k.From, To: left}, k, dead})

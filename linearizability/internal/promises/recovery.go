@@ -1,7 +1,7 @@
 package promises
 
-// This file checks the property recovery. It also has the functions checkOverlap and worse, which
-// the check of lock-linearizability uses too.
+// This file checks the property "recovery". Its functions checkOverlap and worse are also used for
+// the property "lock-linearizability".
 
 import (
 	"cmp"
@@ -17,10 +17,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// recovery checks that mutual exclusion holds again within the promised time Recovery after an
-// incident. An incident is a loss of acknowledged writes by the store, or tampering with the lock's
-// record. No lock can prevent a second holder right after an incident, but once the time Recovery
-// has passed, holds must not overlap until the next incident:
+// The method recovery checks that mutual exclusion is restored soon after an incident. An incident
+// is a loss of acknowledged writes by the store, or tampering with the lock's record. No lock can
+// prevent a second holder right after an incident. The promise Recovery says for how long that
+// excuse lasts:
 //
 //	            incident
 //	               |<-- Recovery -->|
@@ -48,12 +48,12 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 			result = worse(result, found)
 			continue
 		}
-		// Name the last incident before the overlap. In a probe, l.Tampered also lists the faults in
-		// which the server broke its guarantees, such as a lost write. So the message of a probe never
-		// claims that the record was changed from outside.
+		// Name the last incident before the overlap.
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at := incidents[next-1]
 		what := "the store lost writes"
+		// In a probe, l.Tampered also lists faults of the server, such as a lost write. It then does
+		// not show that the record was changed from outside.
 		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
 			what = "the record was changed from outside"
 		}
@@ -73,15 +73,16 @@ func worse(a, b verdict.Property) verdict.Property {
 	return a
 }
 
-// checkOverlap checks that the given holds of l never need more permits than the lock has. If
-// threadsShare is set, the holds of one client can share a permit. It tallies, as cases, the
-// acquires that were in progress while the holds left no permit free.
+// checkOverlap checks that the given holds of l never need more permits than the lock has. A permit
+// is room for one writer or for any number of readers. If threadsShare is set, the holds of one
+// client can share a permit.
 //
 // checkOverlap sorts the holds in place. If the result is OK, its Detail is empty, and the caller
 // must fill it in.
 func (x *checker) checkOverlap(l *index.Lock, holds []*index.Hold, threadsShare bool) verdict.Property {
 	slices.SortStableFunc(holds, func(a, b *index.Hold) int { return cmp.Compare(a.From, b.From) })
 	m := model.Lock{Permits: x.pass.Permits(), ThreadsShare: threadsShare}
+	// Each acquire that was in progress while no permit was free is one case.
 	cases, _ := x.pass.Contention(m, l, holds)
 	x.tally[index.NotExempt] += cases
 	conflict, err := x.pass.Conflict(m, holds, timeline.OwnEnd)
@@ -113,10 +114,8 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	return slices.Compact(times)
 }
 
-// recovered returns the parts of the holds in which the lock must have recovered. Each part lies
-// between the deadline after an incident and the next incident. The deadline is the time of the
-// incident plus the given limit, and is later for a holder that was paused. A hold that has a part
-// between an incident and its deadline is tallied as exempt.
+// The method recovered returns the parts of the holds that must not overlap. Each part lies between
+// the deadline after an incident and the next incident.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
 		from := h.From
@@ -130,7 +129,9 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 				// The hold is empty, or has no part between this incident and the next.
 				continue
 			}
+			// The deadline is the incident plus the limit, or later if the holder was paused.
 			due := x.Deadline(h.Client, incident, limit)
+			// A hold that began before the deadline is tallied as exempt.
 			switch {
 			case from < incident+limit:
 				why = index.ExemptTampered

@@ -27,8 +27,9 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		}
 	}
 	if checked == 0 || checked == len(x.Grants) {
-		// The check needs grants of both kinds. If no grant has AutoRenew set, the recorder of the
-		// history may not support that field. Every automatic renewal would then look like a violation.
+		// The check needs grants with and without AutoRenew. If no grant has it, whatever recorded
+		// the history may never set that field. Every automatic renewal would then look like a
+		// violation.
 		x.tally[index.ExemptNotMeasured] = checked
 		return notApplicable("needs leases both with and without automatic renewal")
 	}
@@ -79,10 +80,9 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 	return x.result(worst, "no lease went without a renewal for more than %s", index.Text(p.Promises.RenewEvery))
 }
 
-// checkGap checks that one gap between renewals of the hold h is not too long. The argument every
-// is the limit, and the argument from is the start of the gap. The argument next is the event that
-// invokes the next renewal, or -1 if no renewal follows. The gap ends with that event, or with the
-// hold if the hold ends first.
+// checkGap checks that one gap between renewals of the hold h lasts no longer than the argument
+// "every". The gap begins at the time "from". It ends at the event "next", which invokes the next
+// renewal, or at the end of the hold if that comes first. If no renewal follows, "next" is -1.
 func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every time.Duration) {
 	to := x.TimeOrEnd(next)
 	end := "next renewed at" // how the message introduces the end of the gap
@@ -103,18 +103,13 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 	}
 }
 
-// leaseRenewed checks that an automatically renewed lease neither expires nor is lost if its holder
-// could have reached the store during the last ttl of the hold.
+// leaseRenewed checks that a holder which can reach the store keeps its automatically renewed lease.
+// If such a lease expires or is lost, the network must have been too bad during the last ttl of the
+// hold; see renewalExemption.
 //
-// Params.RoundTrips and Params.Outages, which describe the network, decide whether the holder could
-// have reached the store. The holder's own requests are not considered. So a lock cannot excuse
-// itself by sending no requests, or by not waiting for the replies. An outage is an interval in
-// which a client's requests may fail or be slow. Several outages count as one, from the first to
-// the last:
-//
-//	  |<------------ ttl ------------>|
-//	==|=====[outage]==[outage]========| expires    wrong, unless the span is too long
-//	        |<---- span ---->|
+// The network is judged by Params.RoundTrips and Params.Outages, and not by the holder's own
+// requests. So a lock cannot excuse itself by sending no requests, or by not waiting for the
+// replies. An outage is an interval in which a client's requests may fail or be slow.
 func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	switch {
 	case p.Promises.MaxRoundTrip == 0:
@@ -130,10 +125,10 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
 				continue // the lock does not renew this lease, or the hold was too short to need it
 			}
-			// A hold that outlasted one ttl is a case even if it was not lost. The lock was contended if
-			// more than one of its busy times overlaps the final ttl, because one of them belongs to g
-			// itself.
+			// A hold that outlasted one ttl is a case even if it was not lost.
 			from := to - (p.TTL + p.MaxDrift())
+			// The set busy has an interval for each acquire or grant of the lock. One of them
+			// belongs to g, so a second one in the last ttl means that the lock was contended.
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
 				x.unrenewed(p, g, index.Span{From: from, To: to})
@@ -143,14 +138,15 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	return x.result(first, "no holder that could reach the store lost its lease")
 }
 
-// tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. An
-// outage counts as that much longer, because the client does not retry until then.
+// tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. The
+// client does not retry before then, so these round trips are added to the length of an outage.
 const tripsToNotice = 2
 
-// renewalExemption returns why the holder of g may have been unable to renew its lease. The
-// argument last is the final ttl of the hold. It returns NotExempt if the network was within what
-// the lock promises to cope with (see history.Resilience). The argument contended says whether
-// another acquire or grant of the lock overlapped that period.
+// renewalExemption returns why the holder of g may have been unable to renew its lease. The result
+// is NotExempt if the network was as good as the lock requires (see history.Resilience).
+//
+// The argument "last" is the last ttl of the hold. The argument "contended" says whether another
+// acquire or grant of the lock overlapped that ttl.
 func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index.Span, contended bool) index.Exemption {
 	switch {
 	case g.Client >= len(p.RoundTrips):
@@ -165,9 +161,8 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	if !contended && !cut {
 		limit = max(limit, p.Promises.MaxQuietRoundTrip)
 	}
-	// The round trip and the outage share one budget. For example, a round trip of half the limit
-	// leaves half of MaxOutage for an outage. The variable used is the round trip's share of the
-	// budget.
+	// The slower the round trip, the shorter the outage that the lock must survive. For example, a
+	// round trip that uses half of its limit leaves half of MaxOutage for an outage.
 	used := float64(p.RoundTrips[g.Client]) / float64(limit)
 	switch {
 	case used > 1:
@@ -178,9 +173,12 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	return index.NotExempt
 }
 
-// outageSpan returns the time from the start of the client's first outage to the end of its last
-// outage, counting only what lies in the given period. The result cut reports whether the client
-// had any outage in that period. If not, span has no meaning.
+// outageSpan treats all of the client's outages in the given period as one, and returns its length.
+// The result "cut" reports whether there was any outage. If not, the length has no meaning.
+//
+//	|<----------- within ---------->|
+//	|-----[outage]--[outage]--------|
+//	      |<----- span ---->|
 func outageSpan(outages []history.Interval, client int, within index.Span) (span time.Duration, cut bool) {
 	first, last := within.To, within.From
 	for _, o := range outages {
@@ -193,8 +191,8 @@ func outageSpan(outages []history.Interval, client int, within index.Span) (span
 	return min(last, within.To) - max(first, within.From), cut
 }
 
-// unrenewed records the violation that the holder of g lost its lease although it could have
-// renewed it. The argument last is the final ttl of the hold.
+// unrenewed records the violation that the holder of g lost its lease although it could have renewed
+// it. The argument "last" is the last ttl of the hold.
 func (x *checker) unrenewed(p *history.Params, g *index.Grant, last index.Span) {
 	outage := "no outage"
 	if span, cut := outageSpan(p.Outages, g.Client, last); cut {

@@ -16,10 +16,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// held returns the longest span in which the process that made the attempt r can have owned the
-// task t. A process owns a task from its claim until its acknowledgment, but the history shows
-// neither of those. So the span is the attempt plus a margin at both ends, limited to the life of
-// the process.
+// The function held returns the longest span in which the process that made the attempt r can have
+// owned the task t. A process owns a task from its claim until its acknowledgment. The history shows
+// neither, so the span is the attempt plus a margin at both ends, limited to the life of the
+// process.
 func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	margin := limits.TaskMargin(&p.Params)
 	claimed := r.From - margin
@@ -29,10 +29,10 @@ func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+margin, r.Process.To)}
 }
 
-// interrupted reports whether something interrupted r, an attempt at the task t. That means that
-// the process may have been kept from renewing its claim on t, or from acknowledging t. The cause
-// may be a failure of the process, a long stall or a fault. It counts only if it happens while the
-// process owns the task, and begins no later than the argument before.
+// interrupted reports whether the process that made the attempt r may have been kept from renewing
+// its claim on the task t, or from acknowledging t. The cause may be a failure of the process, a
+// long stall or a fault. A cause counts only while the process owns the task, and only up to the
+// time given as "before".
 func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before time.Duration) bool {
 	has := held(p, t, r)
 	has.To = min(has.To, before)
@@ -47,17 +47,16 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
 			return has.Overlaps(f.From, f.From)
 		case isolates(f) && f.From < has.From && r.From < f.To:
-			// The process was cut off for the whole time in which it could have claimed the task. Since
-			// it began the task nevertheless, it ran the task without a claim. The fault is no excuse for
-			// that.
+			// The process was cut off for the whole time in which it could have claimed the task. So
+			// it began the task without a claim, which the fault does not excuse.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
 	})
 }
 
-// harmless reports whether a correct queue neither repeats nor loses a task because of f. That is
-// true of a replica's wrong clock, and of a delay that leaves time to renew a claim.
+// harmless reports whether f gives a correct queue no reason to repeat or lose a task. That is true
+// if f only makes a replica's clock wrong, or is a delay that leaves time to renew a claim.
 func harmless(p *timeline.Pass, f timeline.Fault) bool {
 	return f.Impact() == faulttable.Skews || f.Impact() == faulttable.Delays && p.IsBrief(f)
 }
@@ -80,10 +79,10 @@ func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool 
 		return interrupted(p, t, t.Runs[0], before)
 	}
 	// A task that never began may have been on its way to any replica. So a fault of any replica
-	// explains its loss, unless the fault is harmless. The fault must have begun or ended after the
-	// submission, or shortly before it.
+	// explains its loss, unless the fault is harmless.
 	margin := limits.TaskMargin(&p.Params)
 	for i, e := range p.Index.Events {
+		// Look only at faults that began or ended after the task's submission, or shortly before it.
 		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
 			continue
 		}
@@ -103,8 +102,8 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 }
 
 // serverWasDown reports whether the server was restarting, or was being replaced by its backup, at
-// the given time or just before. Only then can a submission fail, because the load does not go
-// through the proxy that injects the other faults.
+// the given time or just before. Only such a fault can make the load fail to submit a task. The
+// other faults are injected by the proxies, which the load does not use.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.OfServer() && faultinfo.Span(f.Fault) == faulttable.Recovering && f.Overlaps(at-limits.WorkSlack, at)

@@ -15,9 +15,9 @@
 // pause is a fault that stops one client, whereas a stall is an unplanned time in which the host or
 // the server did not run.
 //
-// An excuse is a time from which even a correct lock may have lost a lease, for example because the
-// holder was paused for long. A fault has healed when it has ended. Limits such as Brief and Expiry
-// are fields of [limits.Timing].
+// A fault may give even a correct lock a reason to lose a lease, for example if it pauses the holder
+// for long. The time from which the lease may be lost is called the excuse. A fault has healed when
+// it has ended. Limits such as Brief and Expiry are fields of [limits.Timing].
 package timeline
 
 import (
@@ -47,8 +47,9 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that the script of a probe made. It is empty for other histories.
 	Calls []*index.Call
-	// Faults has the faults of a probe. It includes the crashes of a library's clients, but not those
-	// of replicas, for which the history has no OpCrash. It is empty for other histories.
+	// Faults has the faults of a probe, and is empty for other histories. The crash of a library's
+	// client is among them. The crash of a replica is not, because the history has no OpCrash for
+	// it.
 	Faults []Fault
 
 	// requests has, for each client, the events that record its requests to the server. It is nil
@@ -84,7 +85,7 @@ func (t *Timeline) readProbe() {
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
-		// A replica releases the lock by writing a record without a lease. That write counts as a
+		// A successful claim without a TTL is a replica's release of the lock. Count it as a
 		// request.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
@@ -113,9 +114,8 @@ func (t *Timeline) readWork() {
 	}
 }
 
-// WithStalls returns a copy of t with a new index, in which the recorded stalls of the host extend
-// every deadline. That is needed because package linearizability leaves the stalls out of the first
-// index that it builds for a history.
+// WithStalls returns a copy of t in which the recorded stalls of the host extend every deadline. It
+// builds a new index, because package linearizability builds the original index without the stalls.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
@@ -179,16 +179,18 @@ type Rule struct {
 	Property string
 	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
 	Check func(*Pass)
-	// AnyRun means that the rule applies to random runs as well as to probes. In a random run, a
-	// server fault is the only excuse for a hold that ends early.
+	// AnyRun means that the rule applies to random runs as well as to probes.
 	AnyRun bool
 }
 
 // A Pass is one application of a rule to a timeline, with its assumptions and its results. The
-// checker may apply a rule to the same history several times. The first pass is strict. If it finds
-// a symptom, another pass assumes the recorded stalls, to see whether they explain the symptom.
-// Further passes assume other contracts, to see whether the subject has only failed to declare what
-// kind of lock it is.
+// checker may apply a rule to the same history several times:
+//
+//   - The first pass ignores all stalls.
+//   - If that finds a symptom, another pass allows for the recorded stalls, to see whether they
+//     explain the symptom.
+//   - Further passes assume other contracts, to see whether the subject has only failed to declare
+//     what kind of lock it is.
 type Pass struct {
 	*Timeline
 	// Context can cancel Porcupine's search for a legal order of the holds.
@@ -217,8 +219,8 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 	return &Pass{Timeline: t, Context: ctx, Contract: t.Contract, interruptions: map[int][]interruption{}}
 }
 
-// Tolerantly is like Strictly, but the pass assumes the recorded stalls of the host and the server.
-// It also assumes that the host stalled during each span in the argument further.
+// Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
+// server. Any spans that are passed in count as additional stalls of the host.
 func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
 	p := t.Strictly(ctx)
 	for _, s := range t.Stalls {
@@ -279,9 +281,9 @@ func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	return exempt
 }
 
-// Report adds s to p.Symptoms. events are the positions of the events that show the symptom, in any
-// order, and entries that are -1 are dropped. Report sets s.Detail to the name of s.Client followed
-// by the formatted text, so format should continue a sentence that begins like "c1 ".
+// Report adds s to p.Symptoms. The argument "events" has the positions of the events that show the
+// symptom, in any order. Positions of -1 are dropped. s.Detail becomes the name of s.Client followed
+// by the formatted text, as in "c1 still sends requests".
 func (p *Pass) Report(s verdict.Symptom, events []int, format string, args ...any) {
 	s.Events = index.SortedUnique(events)
 	s.Detail = fmt.Sprintf("c%d %s", s.Client, fmt.Sprintf(format, args...))
