@@ -17,9 +17,11 @@ import (
 // adds the verdict and its explanation.
 type Result struct {
 	Scenario scenario.Scenario
-	// Seeded reports that "locksim run" can reproduce the scenario from its seed and flags alone.
-	// It is false if the scenario was shrunk or edited. To save time, a simulated campaign sets
-	// Seeded only for the runs that did not pass.
+	// Seeded reports that "locksim run" can reproduce the scenario from the seed and flags alone.
+	// That is not possible if the scenario was shrunk or edited.
+	//
+	// A simulated campaign leaves Seeded false for every run that passed, because finding out the
+	// answer takes time.
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
@@ -44,10 +46,13 @@ type Result struct {
 	// derived from the writes to the store. Cause is empty if those writes explain nothing, and for
 	// all other runs.
 	Cause string
-	// Requests are the requests that the clients sent to the store. For a probe, the list is
-	// complete, and is in the order of sending. For a random run, it has only the last requests
-	// before the violation, in the order of their arrival at the store. It is empty if requests
-	// were not logged. The requests of an external subject are always logged.
+	// Requests are the requests that the clients sent to the store, if the run logged them. A run
+	// of an external subject always logs them.
+	//
+	// For a probe, the list covers the whole run, in the order of sending. A probe of an
+	// application keeps only the lock's requests and those that a fault hit. For a random run, the
+	// list has only the last requests before the violation, in the order of their arrival at the
+	// store.
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
@@ -90,25 +95,25 @@ type Counters struct {
 	// Wall is the real time from the start of the first run to the end of the last run.
 	Wall time.Duration
 	// CPUTime is the CPU time that the whole process used, including the garbage collector. If the
-	// system does not report CPU time, it is Wall times the number of cores used. It is 0 for a
-	// live run, which mostly waits, and for an individual run within a campaign.
+	// system does not report CPU time, CPUTime is estimated as Wall times the number of cores used.
+	//
+	// CPUTime is 0 for a live run, which mostly waits, and for an individual run within a campaign.
 	CPUTime time.Duration `json:"CoreTime"`
 }
 
 // Violated returns the violated property that a report should explain, or nil if there is none. It
-// ignores a property that is only informational, or whose violation does not point to events in
-// r.History.
-//
-// If several properties are violated, Violated returns the first, except that verdict.Recovery
-// takes precedence. That property limits how long holders may overlap after the store has lost or
-// changed data. In such a run the store may be to blame for the other violations, but the lock is
-// to blame for this one.
+// ignores informational properties. If several properties are violated, it normally returns the
+// first.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
+		// A report shows the events of the violation, so they must be events of r.History.
 		located := len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History)
 		if p.Verdict == verdict.Violation && !p.Informational && located {
+			// Prefer verdict.Recovery, which limits how long holders may overlap after the store
+			// has lost or changed data. In such a run, the store may be to blame for the other
+			// violations. A violation of verdict.Recovery is the lock's own.
 			if first == nil || p.Name == verdict.Recovery {
 				first = p
 			}

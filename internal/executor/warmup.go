@@ -1,9 +1,8 @@
 package executor
 
 // This file has the warm-up, in which each new client acquires and releases a lock once before a
-// run begins. Together, the acquire and the release are called the client's first turn. The warm-up
-// keeps the cost of starting and connecting out of the run, and finds locks that do not work at
-// all.
+// run begins. The warm-up keeps the cost of starting and connecting out of the run, and finds locks
+// that do not work at all.
 
 import (
 	"cmp"
@@ -34,8 +33,8 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 const warmUpTime = 2 * limits.StartupTime
 
 // WarmUp makes each of the given clients acquire and release a lock of its own, so that the client
-// has connected and loaded its code. The argument outage is the longest time for which faults may
-// still keep a client from the server. It is 0 if there are no faults.
+// has connected and loaded its code. If faults are active, outage is the longest time from now for
+// which they may keep a client from the server. Otherwise outage is 0.
 //
 // If a client cannot acquire and release its lock, the error wraps ErrSetup. If all clients can,
 // but one of them sent no request through its proxy, the error wraps both ErrSetup and ErrBypassed.
@@ -60,18 +59,18 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	return nil
 }
 
-// firstTurn waits until the given Acquisition is granted, and then releases the lease. The argument
-// limit bounds each of these waits. If the argument disturbed is true, faults may be active, so a
-// failed release is not an error.
+// firstTurn completes the warm-up of one client: it waits until the given Acquisition is granted,
+// and then releases the lease. limit bounds each of the two waits. disturbed says that faults may
+// be active, in which case a failed release is not an error.
 //
-// A process is slow while it starts. So even with a correct lock, the lease may expire, or a
-// request may time out and leave the lock held. firstTurn therefore makes up to three attempts.
-// Each attempt uses a new lock, because the previous lock may still be held. Whether such a lock
-// becomes free again is for the probes to test.
+// firstTurn makes up to three attempts, because a process is slow while it starts. Even with a
+// correct lock, the first lease may expire, or a request may time out.
 func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) error {
 	const attempts = 3
 	for attempt := 1; ; attempt++ {
 		if attempt > 1 {
+			// Use a new lock, because a request that timed out may have left the previous lock
+			// held.
 			a = d.Acquire(a.status.Client, d.NewLock())
 		}
 		// If the host stalled during the wait, wait again for as long as the stalls lasted.
@@ -104,7 +103,7 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
-	// The error is ignored, because the try below will show whether the client hangs.
+	// Cancel the acquire, and ignore any error. If the client hangs, the try below will show that.
 	_ = a.Release(limits.StartupTime)
 	try := d.Start(a.status.Client, d.NewLock(), subject.Options{Try: true})
 	d.Until(limits.StartupTime, func() bool { return try.Status().State != Waiting })

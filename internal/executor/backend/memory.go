@@ -20,15 +20,16 @@ func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	// Connection.Baseline writes to a store of its own, so that clients that watch the locks do not
-	// slow it down.
+	// Connection.Baseline lets a benchmark time a bare write. It gets a separate store, so that
+	// clients that watch the locks do not slow those writes down.
 	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
 	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
 	return &Servers{Description: "in-process memory store", Dial: dial}, nil
 }
 
-// storeBaseline returns a Connection.Baseline for a store that has no separate client library. Its
-// conditional write is simply the store's CompareAndSwap.
+// storeBaseline returns a value for Connection.Baseline, with which a benchmark times a bare
+// conditional write. Other backends make that write through their client library. This store has no
+// such library, so the write is a call of its CompareAndSwap.
 func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))

@@ -36,16 +36,15 @@ import (
 
 // A leaseSnapshot is the state of a lease as one poll saw it.
 type leaseSnapshot struct {
-	// The field now is the true time at which the snapshot was taken.
+	// The true time at which the snapshot was taken.
 	now time.Duration
-	// The field at is the true time that the snapshot describes: the state was read at that time or
-	// later. For a lease in this process, it equals the field now. For a remote lease, it is the
+	// The true time that the snapshot describes: the state was read at that time or later. For a
+	// lease in this process, that is when the snapshot was taken. For a remote lease, it is the
 	// time of the program's last report.
 	at time.Duration
-	// The field until is the lease's deadline, on the client's clock.
+	// The lease's deadline, on the client's clock. It has no meaning unless bounded is true.
 	until time.Duration
-	// bounded reports that the lease has a deadline. Without a deadline, the field until has no
-	// meaning.
+	// bounded reports that the lease has a deadline.
 	bounded bool
 	// lost reports that the lock has told the holder that the lease is lost.
 	lost bool
@@ -59,10 +58,10 @@ type leaseSnapshot struct {
 	notifiedBy time.Duration
 }
 
-// asFinal returns v with v.at moved forward to v.now. This matters only for a program, where it
-// assumes that the lease has not changed since the last report. A deadline that has passed since
-// that report then counts as an expiry. Callers use asFinal when they cannot wait for another
-// report, for example at a release.
+// asFinal returns v with v.at moved forward to v.now, which changes only the snapshot of a remote
+// lease. The result assumes that the lease has not changed since the program's last report. So a
+// deadline that has passed since that report counts as an expiry. Callers use asFinal when they
+// cannot wait for another report, for example at a release.
 func (v leaseSnapshot) asFinal() leaseSnapshot {
 	v.at = v.now
 	return v
@@ -71,11 +70,10 @@ func (v leaseSnapshot) asFinal() leaseSnapshot {
 // snapshot returns the current state of the lease. Client.mu must not be held, because reading the
 // state may take the lease's own mutex. The lease may hold that mutex while it calls
 // Client.RenewInvoked, which takes Client.mu, so the two could deadlock.
-//
-// snapshot reads the time before the state, so the state is at least as new as the time. Hence, if
-// the deadline lies before that time, the lease had certainly not been renewed by then. And if the
-// state shows no loss, none had been reported by then.
 func (g *Grant) snapshot() leaseSnapshot {
+	// Read the time before the state, so that the state is at least as new as v.at. A deadline
+	// before v.at then proves that the lease had not been renewed by v.at. Likewise, a state
+	// without a loss proves that no loss had been reported by v.at.
 	v := leaseSnapshot{now: g.c.run.now()}
 	v.at = v.now
 	if r, ok := g.lease.(subjects.Remote); ok {
@@ -154,8 +152,8 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if g.ended || v.at < g.lastPoll {
 		return false // the hold has ended for good, or a newer snapshot has been applied
 	}
-	// If the lease is lost, the holder learned of the loss at some moment in the interval [since,
-	// knew] of true time.
+	// The exact moment at which a holder learns of a loss is unknown. Find the earliest and the
+	// latest true time at which that can have happened. They are used only if the lease is lost.
 	since, knew := v.heldUntil, v.notifiedBy
 	if !v.remote {
 		since, knew = g.c.m.CertainUntil(g.lastPoll, v.at), v.at
@@ -169,9 +167,9 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if v.bounded {
 		resumed = g.applyValidity(v)
 	} else if v.remote && g.expired && !v.lost {
-		// The hold is marked as expired, because the program had reported that the lease had run
-		// out or was lost (see askAfterLoss). The program now reports the lease as valid again,
-		// without a deadline.
+		// The hold is marked as expired, but the program now reports the lease as valid and without
+		// a deadline. So the hold resumes. This happens, for example, when a former leader is
+		// elected again; see askAfterLoss.
 		g.bounded = false
 		g.resume()
 	}
@@ -199,8 +197,7 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 // lease in time. With any other lock there may have been a gap, so the history gets an expiry at
 // the old deadline and a resumption at the time of this poll.
 func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
-	// The variable before is the old deadline. The variable was says whether the lease had a
-	// deadline at all.
+	// Remember the old deadline, and whether the lease had a deadline at all.
 	before, was := g.until, g.bounded
 	g.until, g.bounded = v.until, true
 	end, ended := g.c.m.ReachedAt(v.until, v.at)
@@ -253,8 +250,8 @@ func (g *Grant) record(at time.Duration, op history.Op) {
 }
 
 // recordLoss records that the lock told the holder of a loss at some moment in the interval [since,
-// at] of true time. The history needs both ends of the interval. The hold is certain only up to the
-// start, whereas the holder has certainly been told only by the end.
+// at] of true time. The history needs both bounds. The client certainly believed that it held the
+// lock up to the first bound, and had certainly been told of the loss by the second.
 func (g *Grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.eventOf(history.OpLost, history.Info)
@@ -298,13 +295,14 @@ func (c *Client) Crash() {
 // report the loss. Without a deadline to end it, the hold would then be recorded as lasting until
 // the crash, and might wrongly overlap the next holder's.
 //
-// So the lease counts as lost if two conditions are met. First, the lock has been granted again.
-// Second, the program's last report of a valid lease is at least Promises.ShortestHold old. That
-// promise is the minimum time for which a lease lasts without a renewal, so the lease may have run
-// out since the report. The hold is then certain only up to that last report.
+// So afterCrash marks such a lease as lost if a loss is plausible. The hold is then certain only up
+// to the program's last report of a valid lease.
 func (g *Grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
 	unsure := v.remote && !v.bounded && !v.lost
+	// A loss is plausible if the lock has been granted again, and the lease may have run out since
+	// it was last reported as valid. Promises.ShortestHold is the least time for which a lease
+	// lasts without a renewal.
 	if unsure && r.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestHold {
 		v.lost = true
 		v.notifiedBy = v.now

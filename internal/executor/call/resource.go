@@ -23,19 +23,17 @@ type resource struct {
 type counters struct {
 	// unfenced is the counter that accepts every access, so it relies on the lock alone.
 	unfenced int64
-	// fenced is the counter that rejects an access whose fencing token is less than the field
-	// token.
+	// fenced is the counter that checks fencing tokens. It rejects an access whose token is less
+	// than counters.token.
 	fenced int64
-	// token is the greatest fencing token that any read has carried. A read must raise it, and not
-	// only a write. Otherwise a former holder could still write between the new holder's read and
-	// the new holder's write.
+	// token is the greatest fencing token that any read has carried. If it were raised only by
+	// writes, a former holder could still write between the new holder's read and the new holder's
+	// write.
 	token uint64
 }
 
 // read reads the counters of a lock, records the reads, and returns the counters. e is the
-// Grant.event of the reader, which has the lock's name and the fencing token. A read of the fenced
-// counter is recorded only if the grant has a fencing token. That read is recorded as rejected if
-// the resource has seen a greater token.
+// Grant.event of the reader, which has the lock's name and the fencing token.
 func (r *resource) read(e history.Event) counters {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -44,6 +42,8 @@ func (r *resource) read(e history.Event) counters {
 	r.counters[e.Lock] = now
 	e.Op = history.OpRead
 	r.record(e, false, now.unfenced, true)
+	// Only a holder with a fencing token reads the fenced counter. The read is rejected if the
+	// resource has seen a greater token.
 	if e.Token != 0 {
 		r.record(e, true, now.fenced, e.Token == now.token)
 	}
@@ -51,8 +51,8 @@ func (r *resource) read(e history.Event) counters {
 }
 
 // write sets each counter to one more than the value that the holder last read, and records the
-// writes. e is the Grant.event of the holder, and the argument read has the values from that last
-// read.
+// writes. e is the Grant.event of the holder. The second argument is what resource.read last
+// returned to that holder.
 func (r *resource) write(e history.Event, read counters) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

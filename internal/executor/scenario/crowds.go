@@ -33,9 +33,8 @@ const (
 // population draws from the scenario's seed whether the run is a crowd, a fleet or neither. p has
 // the subject's promises.
 //
-// A run can be a crowd only if the subject promises that a holder keeps its lease whatever other
-// clients do (MaxRoundTrip). If the subject also promises to cope with outages (MaxOutage) and with
-// a slow store (MaxQuietRoundTrip), a quarter of its crowds become fleets.
+// A run can be a crowd only if the subject has the promise MaxRoundTrip. That promise says that a
+// holder whose round trips take at most that long keeps its lease, whatever other clients do.
 func (s Scenario) population(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
@@ -44,14 +43,16 @@ func (s Scenario) population(p history.Promises) population {
 	switch {
 	case r.Choose("crowd", 1000) >= s.Workload.Crowd:
 		return ordinary
+	// A quarter of the crowds become fleets, if the subject also promises to cope with outages and
+	// with a slow store.
 	case r.Choose("crowd", 4) == 0 && min(p.MaxOutage, p.MaxQuietRoundTrip) > 0:
 		return fleet
 	}
 	return crowd
 }
 
-// withCrowd returns s with more clients and locks, if the run is a crowd or a fleet and needs more.
-// For a crowd or a fleet, it saves the original numbers in s.AskedFor.
+// withCrowd returns s with the numbers of clients and locks for a crowd or a fleet, if the run is
+// one. It never lowers those numbers, and saves the original ones in s.AskedFor.
 func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	// Undo what an earlier Draw did for another seed.
 	if asked := s.AskedFor; asked != nil {
@@ -74,10 +75,9 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	return s
 }
 
-// drawCrowd draws the clients of a crowd. Most of the clients have the same distance from the store
-// and the same behavior. c0 is at least as far away as the other clients. At most three clients
-// take very short turns (see Impatient and Busy), because more would take too long to simulate.
-// mayRead says whether the subject has a shared mode.
+// drawCrowd draws the distance from the store and the behavior of each client of a crowd. A
+// distance is the time that is added to each of the client's round trips. mayRead says whether the
+// subject has a shared mode.
 func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("crowd/clients", uint64(n))) }
@@ -85,16 +85,19 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
 	behavior := func(of ...Behavior) Behavior { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
+	// All clients but the first few are alike.
 	most := Client{Behavior: behavior(Lingering, Occasional, Hurried), Reader: readers}
 	if choose(2) == 0 {
 		most.Distance = distance(p.MaxRoundTrip / 4)
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
+	// c0 is at least as far away as the other clients.
 	clients[0] = Client{
 		Distance: max(most.Distance, distance(p.MaxRoundTrip/4)),
 		Behavior: behavior(Lingering, Hurried),
 		Reader:   readers && choose(2) == 0,
 	}
+	// At most three clients take very short turns, because more would take too long to simulate.
 	for i := range min(choose(4), s.Clients-1) {
 		clients[1+i].Behavior = behavior(Impatient, Busy)
 	}
@@ -125,18 +128,20 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 // must not be nil.
 func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.World.ServiceTime.D() }
 
-// copesWithDistance reports whether the run may have clients that are far from the store. The run
-// must not be a probe. In addition, the subject's promise MaxRoundTrip must leave room for extra
-// distance: it must be more than twice the slowest round trip of a client that is near the
-// simulated store.
+// copesWithDistance reports whether the run may have clients that are far from the store. A probe
+// never has any. A random run may have them if the subject promises to tolerate round trips that
+// are more than twice as slow as those of a near client. sim.MaxRoundTrip is a near client's
+// slowest round trip.
 func (s Scenario) copesWithDistance(p history.Promises) bool {
 	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
 }
 
-// drawClients draws the clients of a run that is neither a crowd nor a fleet, and the value for
-// Variant.Handshake. With the probability Workload.Uneven, it makes the network slow in one of
-// three ways. The slowness stays within the limits that the subject promises to cope with. All
-// three ways test whether c0 keeps its lease.
+// drawClients draws the clients of a run that is neither a crowd nor a fleet. It also returns the
+// number of round trips that it takes to open a connection (Variant.Handshake).
+//
+// With the probability Workload.Uneven, drawClients makes the network slow in one of three ways.
+// Each way tests whether c0 keeps its lease. The slowness stays within the limits that the subject
+// promises to cope with.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0
@@ -154,17 +159,18 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		return clients[:1], 0
 	}
 	// Choose one of the three ways. The first two are not used if the clients have their own lease
-	// settings, because a client's request timeout may then be too short for so slow a store.
+	// settings (s.Leases). A client may then have a short request timeout, which those two ways
+	// could exceed.
 	switch kind := choose(3); {
 	case kind == 0 && s.Leases == nil:
 		// Slow round trips with little contention: either c0 alone is far away, or all clients are.
-		// The promise MaxQuietRoundTrip applies only while nobody else wants the lock, but the
-		// other clients do ask for it now and then. So if all clients are far away, their round
-		// trips take at most three quarters of the promised time.
 		slowest := max(p.MaxRoundTrip, p.MaxQuietRoundTrip)
 		own := upTo(slowest)
 		others := Duration(0)
 		if choose(3) > 0 {
+			// All clients are far away. The promise MaxQuietRoundTrip applies only while nobody
+			// else wants the lock, but the other clients do ask for it now and then. So leave a
+			// margin of a quarter of the promised time.
 			own = upTo(slowest * 3 / 4)
 			others = own
 		}

@@ -27,9 +27,9 @@ type Workload struct {
 	// WaitLimit is the probability that a waiting acquire is given a time limit, through
 	// subject.Options.WaitLimit.
 	WaitLimit uint64 `json:"wait_limit_permille,omitempty"`
-	// Abandon is the probability that a client acquires a lease without renewal, and keeps it until
-	// it expires. Half of these leases are then released. The other half are left for another
-	// client to take over.
+	// Abandon is the probability that a client acquires a lease that is not renewed, and waits
+	// until the lease has expired. In half of the cases, the client then releases the expired
+	// lease. In the other half, it leaves the lock for another client to take over.
 	Abandon uint64 `json:"abandon_permille"`
 	// Die is the probability that a holder crashes at a random moment of its hold, and later
 	// restarts.

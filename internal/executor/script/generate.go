@@ -1,7 +1,7 @@
 package script
 
-// This file enumerates the sequences of calls that a correct lock allows, according to the type
-// model in calls.go. Three functions select among the sequences. Generate returns the scripts of
+// This file enumerates the sequences of calls that a correct lock allows, according to the state
+// machine in calls.go. Three functions select among the sequences. Generate returns the scripts of
 // probes without a fault, Sites returns the scripts of probes with a fault, and Continuations
 // returns the calls that may follow a fault.
 
@@ -38,8 +38,8 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 // or not.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
-// suitsBusy reports whether c may follow VerbBusy. Only a call that the holder A makes on the first
-// lock may do so.
+// suitsBusy reports whether c may follow VerbBusy, which keeps another call of the victim in flight
+// during c. Only a call that thread A makes on the first lock may follow VerbBusy.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -84,11 +84,11 @@ func (s Sequence) String() string {
 	return strings.Join(names, "+")
 }
 
-// callsByName returns a map from the name of each call to the call. VerbPass has the name "pass"
-// whatever its holder is, and only A may make that call. The loop runs backward so that the call of
-// A is stored last, and so stays in the map.
+// callsByName returns a map from the name of each call to the call.
 var callsByName = sync.OnceValue(func() map[string]Call {
 	calls := map[string]Call{}
+	// The name "pass" has no holder in it, so the calls of VerbPass by all holders share that name.
+	// Only A's call is legal. Go backward, so that A's call is stored last and stays in the map.
 	for _, c := range slices.Backward(alphabet()) {
 		calls[c.String()] = c
 	}
@@ -193,9 +193,9 @@ func (s Sequence) mirror() Sequence {
 
 // redundant reports whether another script tests the same as s, so that s need not be run.
 func (m model) redundant(s Sequence) bool {
-	// The last call may add nothing. VerbBusy only affects the call after it. A final VerbPass adds
-	// nothing if leases are renewed, because every script of such a lock ends by holding its
-	// remaining leases for as long as VerbPass would.
+	// The last call may add nothing to the script. VerbBusy only affects the call after it, so it
+	// is useless at the end. VerbPass lets time pass. If leases are renewed, it is useless at the
+	// end too, because every script then ends by holding its remaining leases for just as long.
 	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
@@ -252,8 +252,8 @@ func Generate(a Abilities) (scripts []Sequence) {
 // continuations can follow the fault.
 type Situation struct{ Victim, Contender Lease }
 
-// Continuations returns the sequences that can be played after a fault has led to the situation s.
-// These are all legal sequences whose length is at most the constant Continued, shortest first.
+// Continuations returns the sequences that can be played after a fault has led to the situation s,
+// shortest first. These are all legal sequences up to the maximum length of a continuation.
 func Continuations(a Abilities, s Situation) (all []Sequence) {
 	m := model{Abilities: a, recovering: true}
 	m.leases[A] = s.Victim
@@ -272,9 +272,9 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 // together with the circumstances that may change the call's requests: with or without a contender,
 // on a new or a used lock, and after a crash or not.
 //
-// Holding a lease is a site too. There is one such site for each verb that can come before the
-// hold, such as VerbTry or VerbDowngrade, because a library may have separate code to start its
-// renewals after each verb.
+// Holding a lease is a site too. There is one such site for each verb with which the victim can
+// begin to hold a lease, such as VerbTry or VerbDowngrade. The reason is that a library may start
+// its renewals in separate code for each of these verbs.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
 		step      string // the name of the step
@@ -301,9 +301,9 @@ func Sites(a Abilities) (scripts []Sequence) {
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
 			case s.step().Holds() && origin != VerbAcquire:
-				// The site of a hold that does not follow a plain acquire depends only on the
-				// preceding verb and the mode. These are the only sites whose script may have more
-				// than Depth calls.
+				// The victim holds a lease that did not come from a plain acquire. Ignore the
+				// circumstances, and keep one site for each step name and preceding verb. Only
+				// these sites may have a script of more than Depth calls.
 				at = site{step: at.step, after: origin}
 			case n > Depth:
 				continue
@@ -331,9 +331,9 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// The variable everything describes a lock that has every optional call. The method step uses it in
-// place of a real lock's abilities, so that a sequence has the same Step for every lock. Threads is
-// not set, so no fault begins in a sequence that uses A2.
+// The abilities of a lock that has every optional call. Sequence.step uses them in place of a real
+// lock's abilities, so that a sequence has the same Step for every lock. Abilities.Threads is not
+// set, so no fault begins in a sequence that uses A2.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that
@@ -366,8 +366,9 @@ func (s Sequence) step() Step {
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
 	case c.Base() == VerbWait:
-		// The fault must be able to fire after the step. A request that watches the lock gets its
-		// reply only when the lock is released, and that happens in StepEnding.
+		// The fault must be able to fire after the step, because it may be aimed at the reply to a
+		// request that watches the lock. That reply comes only when the lock is released, in
+		// StepEnding.
 		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
 	case c.Acquires() && t.from.free(c.Shared()):
 		// After a crash, the acquire polls until the crashed client's lease has expired.
@@ -382,15 +383,17 @@ func (s Sequence) step() Step {
 }
 
 // Contains reports whether s makes all calls of t in their order, possibly with other calls between
-// them. The holders of t may have other names in s. But two holders must belong to the same client
-// in s exactly if they do in t. VerbAcquire in t also matches a try or a wait in the same mode. For
-// example, "B.try+A.wait+B.release" contains "A.acquire+A.release".
+// them. VerbAcquire in t also matches a try or a wait in the same mode.
+//
+// The holders of t may have other names in s. For example, "B.try+A.wait+B.release" contains
+// "A.acquire+A.release", with B in the place of A. The renaming must keep two threads of one client
+// in one client, and threads of different clients in different clients.
 func (s Sequence) Contains(t Sequence) bool {
 	return s.contains(t, map[Holder]Holder{})
 }
 
-// contains is like Contains, but some holders have already been matched. The map renamed has the
-// holder of s for each matched holder of t.
+// contains is like Contains, but some holders have already been matched. The second argument maps
+// each matched holder of t to its holder in s.
 func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 	if len(t) == 0 {
 		return true
@@ -406,9 +409,9 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 		if c.Verb() == VerbPass {
 			return s[i+1:].contains(t[1:], renamed)
 		}
-		// If c is to match the wanted call, want.Holder in t must stand for c.Holder in s. That
-		// must agree with each earlier match: two holders are identical in s exactly if they are
-		// identical in t, and likewise for belonging to the same client.
+		// For c to match, want.Holder must be renamed to c.Holder. Compare that renaming with each
+		// earlier one. Two holders that are the same in t must be the same in s, and two that
+		// differ must differ. The same goes for their clients.
 		names := map[Holder]Holder{want.Holder: c.Holder}
 		for from, to := range renamed {
 			holdersAgree := (from == want.Holder) == (to == c.Holder)

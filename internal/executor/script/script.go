@@ -16,7 +16,7 @@ const (
 // The names of steps. A step is a part of a probe for which the start, the end and the requests are
 // recorded. A step that is not listed here has the name of its call, such as "release".
 const (
-	// StepAcquire is the victim's acquire of a lock that no live client holds.
+	// StepAcquire is the victim's acquire of a lock that is free, or whose holder has crashed.
 	StepAcquire = "acquire"
 	// StepHold is a time in which the victim holds the lock.
 	StepHold = "hold"
@@ -28,9 +28,9 @@ const (
 	StepIdle = "idle"
 	// StepEnding releases the leases that remain after the last call of a sequence.
 	StepEnding = "ending"
-	// StepContinue comes before the calls of a continuation. It removes other reasons for which
-	// those calls could fail, for example by waiting until the victim's session is no longer at
-	// risk.
+	// StepContinue comes before the calls of a continuation, and makes sure that no lease ends by
+	// accident during those calls. For example, it waits until the fault can no longer make the
+	// victim's session with the store expire.
 	StepContinue = "continue"
 	// StepRetry is a new acquire by a victim whose lease has ended without a release.
 	StepRetry = "retry"
@@ -42,9 +42,9 @@ const (
 	StepReuse = "reuse"
 )
 
-// A Step describes the last call of a Sequence, which is the part of a script in which faults
-// begin. For each request that the victim sends in the step, there is a probe with every fault that
-// can hit that request.
+// A Step describes the one step of a script in which faults begin, which is the last call of its
+// Sequence. There is a probe for each request that the victim sends in the step, combined with each
+// fault that can hit that request.
 type Step struct {
 	// Name is the name of the step, such as StepHold or "release". It is empty if no fault begins
 	// in the script.
@@ -55,9 +55,9 @@ type Step struct {
 	// depends on how long the step lasts, so only the first few requests of each operation, such as
 	// GET or SET, are probed.
 	Repeats bool
-	// Secondary is set if the step mostly sends the same requests as other steps. A request of the
-	// step is then probed only if its operation is new, that is, if no earlier step with the same
-	// Call sends that operation.
+	// Secondary is set if the step mostly sends requests that other steps send too, so that fewer
+	// probes are needed. A request is then not probed if an earlier step with the same CallKind
+	// sends the same operation, such as GET.
 	Secondary bool
 	// StaysArmed is set if a fault that has not fired by the end of the step may still fire in
 	// StepEnding.

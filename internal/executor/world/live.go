@@ -66,8 +66,9 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 		}
 	}
 	l := &Live{Config: c, server: s, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed))}
-	// Give each world a directory of its own. Worlds run side by side, and a client that a fault
-	// has blocked may hold a lock on its whole directory, which must not block the other worlds.
+	// Give each world a directory of its own, because worlds run side by side. A client may lock
+	// its whole directory, and then be blocked by a fault. In a common directory, that would block
+	// the clients of the other worlds too.
 	if parent := backend.Directory(s.instance); parent != "" && External(c.Subject) {
 		if l.directory, err = os.MkdirTemp(parent, ""); err != nil {
 			return nil, err
@@ -117,8 +118,8 @@ func (l *Live) checkPlan() (err error) {
 // of the host's monotonic clock at the creation of the world, or 0 if that clock cannot be read.
 func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool) error {
 	i := len(l.slots)
-	// Mark the new client as crashed and parked, that is, waiting for the next call of Run. Run
-	// then starts it in the same way as a client that ParkVictim has stopped.
+	// Mark the new client as crashed and "parked", which means that the next call of Run starts it.
+	// ParkVictim leaves a client in the same state, so Run needs only one way to start clients.
 	s := &slot{run: l, index: i, faults: live.NewStoreFaults(OwnerName(i), l.choices), parked: true, down: 1}
 	l.slots = append(l.slots, s)
 	if err := l.addProxies(s); err != nil {
@@ -153,11 +154,12 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.server.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
-	// Some faults, such as the duplication of a request, work only if the proxy knows the server's
-	// protocol. But a proxy that knows the protocol also reports every connection that does not
-	// follow it as an error. So the proxies are told the protocol only if a fault can fire at more
-	// than one request (Fault.Repeats). For an application, the protocol must in addition allow a
-	// proxy to duplicate a request (Protocol.Repeats).
+	// A proxy that knows the server's protocol reports every connection that does not follow the
+	// protocol as an error. So tell the proxies the protocol only if they need it, which is for a
+	// fault that can fire at more than one request (Fault.Repeats).
+	//
+	// For an application, there is a second condition: a proxy must be able to deliver a request of
+	// this protocol twice (Protocol.Repeats).
 	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
@@ -200,11 +202,11 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
-	// Register the secrets so that Mask hides them. They may come from a file, such as a
-	// kubeconfig, and are then not yet known to Mask. A password that equals the user name is not
-	// registered. Temporary servers use one ordinary word for both, and Mask would hide that word
-	// in every message.
+	// Register the secrets so that Mask hides them. Mask does not yet know a secret that comes from
+	// a file, such as a kubeconfig.
 	s.run.server.secrets.Add(s.access.Token)
+	// Temporary servers use one ordinary word as both user name and password. Do not register such
+	// a password, because Mask would hide that word in every message.
 	if s.access.Password != s.access.User {
 		s.run.server.secrets.Add(s.access.Password)
 	}

@@ -27,8 +27,8 @@ func (in *incarnation) Env() subject.Env {
 	}
 }
 
-// Choose implements Machine. Each client has its own streams, so that its choices do not depend on
-// how the host schedules the other clients.
+// Choose implements Machine. Each client has its own streams of random numbers, so that its choices
+// do not depend on how the host schedules the other clients.
 func (in *incarnation) Choose(stream string, n uint64) uint64 {
 	return in.slot.run.choices.Choose(stream+"/"+OwnerName(in.slot.index), n)
 }
@@ -45,9 +45,9 @@ func (in *incarnation) Access(ctx context.Context, f func()) error {
 	return nil
 }
 
-// ReachedAt implements Machine. The client's clock remembers how fast it has run at all times.
-// ReachedAt computes the result from those rates, so a late call gives the same result as a prompt
-// one.
+// ReachedAt implements Machine. It returns the true time at which the client's clock showed the
+// given local time. The clock remembers how fast it has run at all times, so the result is exact
+// even long after that moment.
 func (in *incarnation) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	clock := in.slot.clock
 	if at, ok = clock.TrueAt(local); !ok {
@@ -63,8 +63,9 @@ func (in *incarnation) TrueAt(local time.Duration) time.Duration {
 	return at
 }
 
-// CertainUntil implements Machine. It returns the time of the earlier of two successive polls of a
-// lease (see Watch), because the lease may have changed at any moment after that poll.
+// CertainUntil implements Machine. A change of a lease was noticed at one poll (see Watch), and the
+// first argument is the time of the poll before. The lease is certain only until that earlier poll,
+// because it may have changed at any moment afterwards.
 func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { return last }
 
 // Open implements Machine. If the subject is not a program, Open creates the Locker in this
@@ -111,10 +112,9 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	// A lane selects the shared process; only clients with equal lanes share one. A crash does not
-	// kill a shared process, so a crashed incarnation may leave state behind in it. Client 0, which
-	// the faults of a probe crash, therefore alternates between two lanes, so that its next
-	// incarnation does not find that state.
+	// Only clients with equal lanes share a process. Client 0 is the one that crashes in probes, so
+	// give it another lane for its next incarnation. A crash does not kill a shared process, so the
+	// next incarnation would otherwise find the state that this one leaves behind there.
 	p.lane.successor = !lane.successor && lane.client == 0
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)

@@ -1,10 +1,10 @@
 package bench
 
-// This file has the Failover benchmark for an application. An application is a whole program that
-// runs as several replicas, which either elect a leader or share tasks from a queue. The
-// application's lock cannot be called directly. So the benchmark makes the working replica fail,
-// and times the interruption of the work. Each such experiment, called a trial, gives at most one
-// sample.
+// This file has the Failover benchmark for an application. An application is an unmodified
+// executable that runs as several replicas, which either elect a leader or share tasks from a
+// queue. The application's lock cannot be called directly. So the benchmark makes the working
+// replica fail, and times the interruption of the work. In this file, a trial is one such
+// experiment. It gives at most one sample.
 
 import (
 	"cmp"
@@ -53,8 +53,9 @@ func (c FailoverConfig) validateApplication() error {
 	)
 }
 
-// applicationFuncs returns the functions with which the workload of the given kind plays a probe and
-// measures a crash.
+// applicationFuncs returns two functions of the workload of the given kind. The first plays a
+// probe. The second makes a run in which a replica crashes, and adds what it measures to the
+// profile.
 func (c FailoverConfig) applicationFuncs(
 	ctx context.Context, kind history.Kind, l *replica.Limiter,
 ) (replica.PlayFunc, replica.CrashFunc) {
@@ -185,9 +186,9 @@ func (t *tally) addRedelivery(r *executor.Result) {
 }
 
 // addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
-// from the failed replica's last work until another replica first advances the work (see
-// worklog.Progress). If no other replica does so, the trial gives no sample and is counted as
-// stuck.
+// from the failed replica's last work until another replica works, or finds that the job is already
+// done (see worklog.Progress). If no other replica does either, the trial gives no sample and is
+// counted as stuck.
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
 	advances := worklog.Progress(r.Params.Profile.Work)

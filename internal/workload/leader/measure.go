@@ -22,8 +22,8 @@ import (
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
-// connection or a schema. It counts from when the replica first asked for the lock or worked. Later
-// requests are taken to be the ones that the replica keeps repeating.
+// connection or a schema. It counts from when the replica first asked for the lock or worked. A
+// request that comes after settleTime is assumed to be one that the replica keeps repeating.
 const settleTime = time.Second
 
 // firstRun is the script of the first run. It starts the victim as the leader and the contender as a
@@ -42,9 +42,9 @@ func (g *group) firstRun() {
 	exited := func() bool { return victim.Status().Exits > 0 }
 	g.Wait(max(leastWatch, g.lease))
 
-	// Wait until both replicas have sent one of the lock's requests after settleTime. Make an
-	// exception for a standby that is waiting for a lock which the store itself keeps, such as an
-	// advisory lock. Its first request may block, so it may never ask again.
+	// Wait until both replicas have sent one of the lock's requests after settleTime. Do not expect
+	// that of a standby that waits for a lock which is built into the store, such as an advisory
+	// lock of PostgreSQL. The first request of such a standby may block, so it may never ask again.
 	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
 	g.Until(longestWatch, func() bool {
 		waits := queued || contender.Status().Asked > since
@@ -60,14 +60,15 @@ func (g *group) firstRun() {
 				"give it something to do with --load, or check --work"+replica.EnvironmentNote))
 		}
 	}
-	// If the standby has worked too, the replicas may be taking turns. Wait for the work to pass back
-	// to the first replica, because takesTurns must see the work change hands twice.
+	// If the standby has worked too, the replicas may be taking turns and have no leader. Wait for
+	// the victim to work again, because takesTurns recognizes that case only after the work has
+	// changed hands twice.
 	if contender.Status().Units > 0 && !exited() {
 		g.Until(longestWatch, g.Progressed(victim))
 	}
 	if exited() {
-		// The application may be a job. Keep the first replica from restarting, and see what the
-		// second replica does with a free lock. Wait until it works or has exited twice. One exit is
+		// The application may be a job. Keep the victim from restarting, and see what the contender
+		// does with a free lock. Wait until the contender works or has exited twice. One exit is
 		// not enough, because its current process may have found the lock still held.
 		g.Kill(victim)
 		before := contender.Status().Exits
@@ -75,7 +76,7 @@ func (g *group) firstRun() {
 	}
 }
 
-// isKeptWaiting reports whether q asks for a lock that the store itself keeps, such as an advisory
+// isKeptWaiting reports whether q asks for a lock that is built into the store, such as an advisory
 // lock, and has not been granted: the request is still blocked, or was turned down.
 func isKeptWaiting(q wire.Request) bool { return q.Takes != wire.Hold{} && q.Outcome() != wire.Applied }
 
@@ -97,9 +98,11 @@ func firstWork(h history.Events) (began, last int64, every history.Duration) {
 	return began, last, every
 }
 
-// measure fills in g.probe.Profile from r, the result of the first run. Some requests that were
-// recorded as units of work may turn out to be the lock's requests, and it removes those from
-// r.History. It returns a set-up error if the run shows a mistake in the user's command or flags.
+// measure fills in g.probe.Profile from r, the result of the first run. It returns a set-up error
+// if the run shows a mistake in the user's command or flags.
+//
+// measure also changes r.History: it removes the units of work that turn out not to be work, such
+// as the lock's requests.
 func (g *group) measure(r *executor.Result) error {
 	c := g.requests
 	m := &g.probe.Profile
@@ -110,8 +113,9 @@ func (g *group) measure(r *executor.Result) error {
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
-	// A unit of work may be recorded up to WorkSlack late. If the work is not much longer than that,
-	// the checker could never be sure that two replicas overlapped.
+	// A unit of work may be recorded up to WorkSlack late. If the time from the first unit to the
+	// last is not much longer than WorkSlack, the checker could never be sure that two replicas
+	// overlapped.
 	if time.Duration(last-began) <= 2*limits.WorkSlack {
 		return g.Failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
@@ -128,8 +132,8 @@ func (g *group) measure(r *executor.Result) error {
 	work.AmbiguousWork = g.Secrets().String(c.Learned())
 	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
 
-	// Find the classes of requests that a replica keeps sending in each role. Only those classes get
-	// probes with faults at requests.
+	// Find the classes of requests that the leader keeps sending, and those that a standby keeps
+	// sending. Later probes aim their faults only at requests of these classes.
 	if work.Job {
 		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+2*limits.WorkSlack, exit.Time())
 	} else {
@@ -150,9 +154,10 @@ func (g *group) measure(r *executor.Result) error {
 	return nil
 }
 
-// measureLock finds the pattern of the lock's requests and the length of the lease that they state,
-// and stores both in g.probe.Profile. It also gives the pattern to g.requests. If no request states a
-// lease, the lease is the one that the user declared with --ttl, or 0.
+// measureLock finds the pattern that matches the lock's requests, and the length of the lease, and
+// stores both in g.probe.Profile. It also gives the pattern to g.requests. The length is the expiry
+// that the requests ask for, as in SET NX PX 5000. If they ask for none, the length is what the
+// user declared with --ttl, or 0.
 func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
@@ -160,11 +165,12 @@ func (g *group) measureLock(r *executor.Result) {
 	// The pattern of the lock's requests is not known yet. So IsLockRequest drops only work, and
 	// requests such as pings that maintain a connection.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
-	// The list polls has the standby's requests. In a service, the most frequent of them should be
-	// the lock's requests. The standby of a job, however, exits and repeats all its start-up
-	// requests, and later does the work itself. So for a job, keep only the requests that state a
-	// lease and were sent before the leader's work ended.
+	// Select the standby's requests. In a service, the most frequent of them should be the lock's
+	// requests.
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
+		// The standby of a job exits and repeats all its start-up requests, and later does the work
+		// itself. So for a job, keep only the requests that ask for an expiry and were sent before
+		// the leader's work ended.
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
 	})
@@ -172,10 +178,11 @@ func (g *group) measureLock(r *executor.Result) {
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
 	m.Lease = g.app.TTL
 	m.Renewed = true
-	// Take the length of the lease from the leader's lock requests; the last that states a length
-	// wins. If no pattern was found, a request may set the expiry of some unrelated key. It then
-	// counts only if the standby has sent the same operation with an expiry too.
+	// Take the length of the lease from the last of the leader's lock requests that asks for an
+	// expiry.
 	for _, q := range requests {
+		// Without a pattern, q may set the expiry of some unrelated key. So q then counts only if
+		// the standby has also sent the same operation with an expiry.
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
 		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
 		if q.Client == script.Victim && q.Lease > 0 && ofLock {
@@ -189,10 +196,10 @@ func (g *group) measureLock(r *executor.Result) {
 // advisory lock of PostgreSQL, or a named lock of MySQL.
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
-// lockPattern returns a regular expression that matches the lock's requests, with any secret masked.
-// The first argument has all requests of both replicas except work. The second has the standby's
-// share of them. The result is "" if no pattern is found, and then every request other than work
-// counts as the lock's.
+// lockPattern returns a regular expression that matches the lock's requests, with any secret
+// masked. The first argument has the requests of both replicas, without their work. The second has
+// those of them that the standby sent. The result is "" if no pattern is found. Every request other
+// than work then counts as one of the lock's requests.
 //
 // If the application writes Kubernetes Leases, the pattern matches the requests on Leases. If an SQL
 // lock function keeps the standby waiting, the pattern matches the calls of all such functions.
@@ -220,8 +227,9 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 		arguments := remark.ReplaceAllString(strings.TrimPrefix(q.Text, q.Op), "")
 		for word := range strings.FieldsSeq(arguments) {
 			counts[word]++
-			// A refused request for a lease, such as a failed SET NX PX, is the best evidence. Let it
-			// outweigh anything else that the standby repeats, such as a report that it is alive.
+			// A refused request for a lease, such as a failed SET NX PX, very likely contains the
+			// lock's name. So let its words outweigh those of any other request that the standby
+			// repeats, such as a report that the standby is alive.
 			if q.Lease > 0 && q.Reply == "nil" {
 				counts[word] += len(polls)
 			}
@@ -257,9 +265,9 @@ var (
 func (g *group) explainTwoWorkers(r *executor.Result) error {
 	contender := g.Replicas()[script.Contender]
 	host, _ := os.Hostname() // after an error, host is "" and is not searched for
-	// Find the identity of each replica. It is the holder that the replica writes to a Kubernetes
-	// Lease. If there is none, it is the host's name, provided that the replica's requests contain
-	// that name.
+	// Find the identity of each replica, which is the name under which it takes the lock. That is
+	// the holder that the replica writes to a Kubernetes Lease. If it writes none, but its requests
+	// contain the host's name, the identity is the host's name.
 	identities := [2]string{}
 	for _, q := range r.Requests {
 		if q.Background || g.requests.Attempts(q) {
@@ -278,9 +286,10 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 			"give each its own with {name}", identities[0])
 	}
 
-	// Count each kind of work for each replica. If both replicas really worked, they would print the
-	// same kinds of lines. A kind that one replica repeats and the other never prints shows that they
-	// have different roles, as when --work matches both "leading" and "not leading".
+	// Count each kind of work (see kindOfWork) for each replica. Two replicas that really worked
+	// would print the same kinds of lines. If one replica repeats a kind that the other never
+	// prints, only one of them is the leader. For example, --work may match both "leading" and "not
+	// leading".
 	kinds := map[string]*[2]int{}
 	for _, e := range r.History {
 		if kind := kindOfWork(e); e.Op == history.OpWork {

@@ -83,10 +83,10 @@ func (p *player) try(client int) *executor.Acquisition {
 	return a
 }
 
-// insist waits until one acquire of the set is granted, or the time runs out. The function left
-// tells how much time remains. Meanwhile each blocking acquire that fails is repeated, as an
-// application would repeat it. insist returns false if the time ran out, or the player halted,
-// while acquires were still waiting.
+// insist waits until one acquire of the set is granted, or the time runs out. The first argument
+// returns the time that remains. Meanwhile each blocking acquire that fails is repeated, as a user
+// of the library would repeat it. insist returns true if an acquire was granted, or if none is
+// waiting any more. It returns false at once if the player has already halted.
 func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
@@ -113,9 +113,10 @@ func (p *player) awaitGrant(set ...*executor.Acquisition) {
 // grant, because the holder may rightly have kept the lock.
 func (p *player) awaitTakeover(set ...*executor.Acquisition) { p.insist(p.Timer(p.Expiry), set...) }
 
-// awaitQueued waits briefly until the acquire has returned, or has become a waiter for the lock. It
-// recognizes a waiter by its requests, but goes on after a short time without them. A waiter need
-// not poll, and sends nothing at all if it waits for a mutex inside its own process.
+// awaitQueued waits briefly until the acquire has returned, or its requests show that it is waiting
+// for the lock. If no such requests come, awaitQueued returns after a short time, because not every
+// waiter polls. A waiter may even send nothing at all, if it waits for a mutex inside its own
+// process.
 func (p *player) awaitQueued(a *executor.Acquisition) {
 	// Wait for the first request.
 	p.await(p.brief(), func() bool {
@@ -132,12 +133,11 @@ func (p *player) awaitQueued(a *executor.Acquisition) {
 
 // finish waits until all calls on the acquires of the set have returned, and aborts the probe if a
 // call hangs.
-//
-// While a fault lasts, a call may be blocked through no error of the library, for example by a
-// transaction that the victim has left open. finish then gives up without aborting, and the call is
-// awaited again after the fault.
 func (p *player) finish(set ...*executor.Acquisition) {
 	if p.stage == afterScript && p.fault.armed() {
+		// While a fault lasts, a call may be blocked although the library is correct, for example
+		// by a transaction that the victim has left open. So wait for a limited time, and do not
+		// abort. The call is awaited again after the fault.
 		p.wait(p.Expiry, none(busy, set...))
 		return
 	}
@@ -157,8 +157,8 @@ func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
 }
 
 // call makes the call op on the lease of each acquire, and waits for the results. It skips acquires
-// that hold no lease, because after a fault an acquire may still be waiting where the sequence
-// expects it to hold the lock.
+// that hold no lease. A sequence assumes that its acquires were granted, but after a fault one of
+// them may still be waiting.
 func (p *player) call(op history.Op, set ...*executor.Acquisition) {
 	set = where(set, holding)
 	p.begin(op, set...)
@@ -182,8 +182,8 @@ func (p *player) releaseWithin(limit time.Duration, set ...*executor.Acquisition
 }
 
 // end cancels the acquire if it is waiting, and releases its lease if it has one. An acquire may
-// need both, because the grant can win the race with the cancellation. After each of the two calls,
-// end calls the function finish to wait for the result.
+// need both, because the grant can win the race with the cancellation. The second argument waits
+// for the result, and is called after each of the two calls.
 func (p *player) end(a *executor.Acquisition, finish func()) {
 	if !p.halted() && waiting(a) {
 		a.Cancel()
@@ -192,13 +192,12 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	if p.halted() || !open(a) {
 		return
 	}
-	// Query the lease before the release, for two reasons. The history then shows whether the holder
-	// knew of a loss. And a paused process does not answer, so no release is recorded until the
-	// process runs again.
+	// The release is preceded by a query, which asks the holder whether its lease is valid. The
+	// history then shows whether the holder knew of a loss. The query also keeps a release from
+	// being recorded while its process is paused, because a paused process does not answer.
 	//
-	// In the step at which faults are aimed, the query is left out until the fault has fired. The
-	// fault is aimed at the nth request of the release, and the query's requests would disturb that
-	// count.
+	// Leave the query out if the fault is aimed at this step and has not fired yet. The fault is to
+	// hit the nth request of the release, and the query's requests would upset that count.
 	if !p.inFaultStep || p.first.fired() {
 		a.Call(history.OpAsk)
 	}
@@ -207,9 +206,11 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 }
 
 // fill lets extra clients, which have none of the three roles, take all permits of a semaphore but
-// one. The scripts can then treat the semaphore as a mutex. If leases are fixed, calling fill again
-// replaces them with new ones, because their expiry would free more permits. For a mutex there are
-// no extra clients, and fill does nothing.
+// one. The scripts can then treat the semaphore as a mutex. For a mutex there are no extra clients,
+// and fill does nothing.
+//
+// fill may be called again. If leases are fixed, the extra clients then release their permits and
+// acquire new ones, so that no permit becomes free by expiring.
 func (p *player) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return

@@ -46,10 +46,11 @@ type environment struct {
 	// variables has the environment variables as NAME=VALUE. If a name occurs twice, the later entry
 	// counts.
 	variables []string
-	// ports has one port for each {free-port} in the latest command, in order.
+	// ports has the ports that expand has chosen for {free-port}, in order. environment.command
+	// empties the list first, so afterwards the list has only the ports in that command line.
 	ports []string
-	// variablePorts has one port for each {free-port} in the --env flags. Its last element is the
-	// value of the variable PORT.
+	// variablePorts has one port for each {free-port} in the --env flags, followed by the port in
+	// the variable PORT.
 	variablePorts []string
 }
 
@@ -70,9 +71,10 @@ func (g *Group) ForAnyProbe(pattern string) string {
 	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
 
-// newEnvironment returns the environment of a command that reaches the server at the addresses in the
-// argument via. The argument name, such as "replica-0" or "load", is the value of {name}.
-// newEnvironment also creates the command's own directory, {dir}, and writes a kubeconfig file there.
+// newEnvironment returns the environment of a command. The first argument, such as "replica-0" or
+// "load", is the value of {name}. The second says how the command reaches the server.
+// newEnvironment also creates the command's own directory, {dir}, and writes a kubeconfig file
+// there.
 func (s *site) newEnvironment(name string, via subject.Server) (*environment, error) {
 	addresses := via.Addresses
 	access := via.Credentials
@@ -116,8 +118,9 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	// e.ports[0] is the value of PORT, because PORT was expanded first. Move it to the end, so that
-	// the user's own ports come first.
+	// Save the ports that were chosen for the variables. The first is that of PORT, which was
+	// expanded first. Move it to the end, so that writePorts numbers the ports of the --env flags
+	// before it.
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
 
 	// Create the directories and files that the variables refer to.
@@ -138,9 +141,9 @@ var ownVariables = []string{
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied replaces the direct address of each server in text, and returns the new text. Server i gets
-// the address addresses[i], which is normally that of a proxy. The hosts localhost and 127.0.0.1
-// count as the same.
+// proxied returns text with the direct address of server i replaced by addresses[i], for each
+// server. The new address is normally that of a proxy. The hosts localhost and 127.0.0.1 count as
+// the same.
 func (s *site) proxied(text string, addresses []string) string {
 	for i, server := range s.direct.Addresses {
 		spellings := regexp.QuoteMeta(server)
@@ -159,8 +162,9 @@ func (s *site) proxied(text string, addresses []string) string {
 // of its own thus reaches the server through its proxy.
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
-		// A variable contains an address if deleting the addresses changes it. Replacing the
-		// addresses would be no test: for the load, each direct address is replaced by itself.
+		// Test whether the variable contains a server's address, by deleting the addresses and
+		// looking for a change. Replacing them would not always change the variable, because the
+		// load has no proxy and keeps the direct addresses.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
 		}

@@ -31,8 +31,8 @@ var inherited = []string{
 // variables the tools would find nothing. An empty value means that the variable gets no default.
 func toolDirs(home string) map[string]string {
 	in := filepath.Join
-	// These two calls fail if there is no home directory, and inheritedVariables then uses no
-	// defaults.
+	// Ignore the errors. These two calls fail if there is no home directory, and in that case
+	// inheritedVariables does not use the defaults in the result.
 	cache, _ := os.UserCacheDir()
 	config, _ := os.UserConfigDir()
 	xdg := func(name, otherwise string) string {
@@ -61,8 +61,9 @@ func toolDirs(home string) map[string]string {
 		"MISE_CONFIG_DIR":       in(xdg("CONFIG", ".config"), "mise"),
 		"MISE_STATE_DIR":        in(xdg("STATE", ".local/state"), "mise"),
 	}
-	// Give no default for a directory that the user has set with "go env -w", because a variable
-	// would override that setting. Most users have no file of settings, so an error is ignored.
+	// Give GOPATH and GOCACHE no default if the user has set them with "go env -w", because an
+	// environment variable would override that setting. Most users have no file of such settings,
+	// so an error in reading it is ignored.
 	settings, _ := os.ReadFile(cmp.Or(os.Getenv("GOENV"), dirs["GOENV"]))
 	for line := range strings.Lines(string(settings)) {
 		if name, _, _ := strings.Cut(line, "="); name == "GOPATH" || name == "GOCACHE" {
@@ -86,10 +87,8 @@ func lastMatch(pattern string) string {
 	return matches[len(matches)-1]
 }
 
-// inheritedVariables returns the variables, as NAME=VALUE, that a command needs in order to start as
-// it would in the user's shell. A variable of this process is included if its name matches the list
-// "inherited", or is a key in the map of toolDirs. For a key that this process has not set, the map's
-// default is included.
+// inheritedVariables returns the variables, as NAME=VALUE, that a command needs in order to start
+// as it would in the user's shell.
 func inheritedVariables() (variables []string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
@@ -101,6 +100,8 @@ func inheritedVariables() (variables []string) {
 			variables = append(variables, variable)
 		}
 	}
+	// For each directory of a tool, pass on the variable of this process if it is set, and
+	// otherwise the default.
 	home, err := os.UserHomeDir()
 	for name, dir := range toolDirs(home) {
 		if value, ok := os.LookupEnv(name); ok {

@@ -35,10 +35,11 @@ func secretsOf(a *subjects.Application) *redact.Redactor {
 	return secrets
 }
 
-// withoutPlaceholders replaces each placeholder in text by redact.Mask, so that a placeholder such as
-// {password} is not itself taken for a secret. A placeholder for a port is removed together with its
-// colon instead, because a word after the colon of a URL would be taken for a password.
+// withoutPlaceholders replaces each placeholder in text by redact.Mask, so that a placeholder such
+// as {password} is not itself taken for a secret.
 func withoutPlaceholders(text string) string {
+	// Remove a placeholder for a port together with its colon. In a URL, a word after the colon
+	// would be taken for a password.
 	text = strings.NewReplacer(":{port}", "", ":{free-port}", "").Replace(text)
 	return placeholder.ReplaceAllString(text, redact.Mask)
 }
@@ -49,8 +50,8 @@ func withoutPlaceholders(text string) string {
 func WithoutSecrets(a *subjects.Application) *subjects.Application {
 	secrets := secretsOf(a)
 	mask := func(text string) string {
-		// If the text has no secret outside its placeholders, keep it as it is. Masking it could hide
-		// a placeholder that stands where a password would.
+		// If the text has no secret outside its placeholders, keep it as it is. Masking could take
+		// a placeholder for a secret, as in user:{password}@{host}, and so remove the placeholder.
 		if bare := withoutPlaceholders(text); secrets.String(bare) == bare {
 			return text
 		}

@@ -27,12 +27,13 @@ import "time"
 // lets the history show that the limit was exceeded, and not merely reached.
 func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(limit) * 1.125) }
 
-// MaxStretch is the most by which a wait with the given limit is extended to make up for stalls of
-// the host. With this bound, a probe ends even on a badly overloaded host.
+// MaxStretch is the most that is added to a wait to make up for stalls of the host. limit is the
+// normal length of the wait. With this bound, a probe ends even on a badly overloaded host.
 func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 
-// MinStretch is the least by which a wait is extended, if it is extended at all. Smaller extensions
-// would be useless, because measuring stalls is slow, and a stall is noticed only when it ends.
+// MinStretch is the least time that remains of a wait after it has been extended for stalls. Each
+// extension measures the stalls again, which is too slow to do often. Also, a stall that is still
+// going on has not been counted yet.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
 // ---- All probes: the length and size of faults ----
@@ -53,9 +54,9 @@ func LibraryClockShift(period time.Duration) time.Duration { return 60 * period 
 // LeaderClockShift is like LibraryClockShift, for a replica of an application with a leader.
 func LeaderClockShift(lease time.Duration) time.Duration { return 100 * lease }
 
-// TaskClockShift is like LibraryClockShift, for a replica of an application with tasks. It is
-// enough to make any lease look expired. More would move a scheduled task beyond the end of the
-// probe.
+// TaskClockShift is like LibraryClockShift, for a replica of an application with tasks. The shift
+// is enough to make any lease look expired. A larger shift could make a scheduled task fall due
+// only after the probe has ended.
 func TaskClockShift(period time.Duration) time.Duration { return 2 * period }
 
 // Latency is the delay, each way, of a replica's slow network. A round trip then takes half a
@@ -63,7 +64,8 @@ func TaskClockShift(period time.Duration) time.Duration { return 2 * period }
 func Latency(lease time.Duration) time.Duration { return lease / 4 }
 
 // RaceDelay is how long a request or reply about a task is delayed, in order to widen a race. The
-// delay is too short for a lease to expire, so it does not excuse running the task twice.
+// delay is too short for a lease to expire, so a correct lock must still keep the task from running
+// twice.
 func RaceDelay(lease time.Duration) time.Duration { return min(lease/5, time.Second/2) }
 
 // ---- Libraries: holds ----
@@ -83,20 +85,21 @@ func LongHold(period time.Duration) time.Duration { return 3 * period }
 // also exposes a lock whose renewals each add a little less time than has passed.
 func Marathon(period time.Duration) time.Duration { return 25 * period }
 
-// FullTurn is how long the contender holds each fixed lease when it keeps the victim waiting. It is
-// most of the lease, and leaves time to release before the lease expires.
+// FullTurn is how long the contender holds a fixed lease before it releases the lock and acquires
+// it again, in order to keep the victim waiting. FullTurn is most of the lease, and leaves time to
+// release before the lease expires.
 func FullTurn(lease time.Duration) time.Duration { return 2 * lease / 3 }
 
-// Burst is how long the clients take turns as fast as they can. It spans several leases, so that
-// whatever a race has left behind expires during the burst.
+// Burst is how long the clients take turns as fast as they can. It spans several periods, so that a
+// record that a race has left in the store expires during the burst.
 func Burst(period time.Duration) time.Duration { return 3 * period }
 
 // BlindBurst is like Burst, for a lock whose requests cannot be seen. Only chance finds a race in
 // such a lock, so the burst needs the time for thousands of grants.
 func BlindBurst(period time.Duration) time.Duration { return 20 * period }
 
-// BurstStall is how long the host must stall during a burst for the stalls to explain why there
-// were few grants.
+// BurstStall is a threshold for the time in which the host stalled during a burst. If the stalls
+// took that long, they explain why the burst had few grants.
 func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 
 // ---- Libraries: short waits, which leave most of a lease for the next calls ----
@@ -106,12 +109,13 @@ func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 func BriefWait(lease time.Duration) time.Duration { return lease / 6 }
 
 // FixedSettle limits the wait for the victim to react to the start or the end of a fault, if its
-// lease is fixed. It is longer than BriefWait, because this wait is not extended for stalls.
+// lease is fixed. Other leases use BriefWait, which is then extended if the host stalls. A fixed
+// lease could expire during an extension, so it gets a longer wait that is never extended.
 func FixedSettle(lease time.Duration) time.Duration { return lease / 3 }
 
-// Overtake limits the wait for a call to get past a delayed request of the same client. In a client
-// with one connection, the call never gets past. The limit is short so that the client's lease
-// survives two such waits.
+// Overtake limits the wait for a call to return while an earlier request of the same client is
+// delayed. In a client with one connection, the call cannot return during the delay. The wait may
+// be repeated once, so the limit is short enough for the client's lease to survive two such waits.
 func Overtake(lease time.Duration) time.Duration { return lease / 8 }
 
 // Cancel limits the wait for a canceled call to return, while a fault holds back its request or
@@ -126,8 +130,9 @@ func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 
 // ---- Libraries: the age of a lease ----
 
 // RetryAge is how long after a fault the victim tries the lock again. The call that the fault hit
-// may have left a record in the store. If the try adopts that record without renewing it, the new
-// lease ends early by RetryAge, which is enough for the checker to notice.
+// may have left a record in the store, which is RetryAge old by then. If the try takes that record
+// for its own without renewing it, the new lease ends early by RetryAge. That is enough for the
+// checker to notice.
 func RetryAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // RenewalAge is how long a fixed lease is held before it is renewed manually. A renewal directly
@@ -138,8 +143,9 @@ func RenewalAge(lease time.Duration) time.Duration { return lease / 2 }
 // during the victim's next calls, which need the contender to hold the lock.
 func MaxRivalAge(lease time.Duration) time.Duration { return lease / 3 }
 
-// MinRivalValidity is how much of its lease the contender must have left when a delayed grant
-// arrives. With less, the lease might expire before the observer has tried the lock.
+// MinRivalValidity is how much of its lease the contender must have left if a fault has delayed its
+// grant. With less, the contender releases the lease, which might otherwise expire before the
+// observer has tried the lock.
 func MinRivalValidity(lease time.Duration) time.Duration { return lease / 2 }
 
 // ---- Libraries: how often the lock is tried or a lease is queried ----
@@ -168,8 +174,8 @@ func RapidTryEvery(lease time.Duration) time.Duration { return lease / 50 }
 // ---- Libraries: waiting for a client's regular requests ----
 
 // RenewalGap is the longest expected time between two requests of a client that renews a lease,
-// allowing for a late renewal. It is at least half a period, because renewEvery is measured and may
-// be too short.
+// allowing for a late renewal. It is at least half a period, because renewEvery comes from a
+// measurement and may be less than the real interval.
 func RenewalGap(renewEvery, period time.Duration) time.Duration {
 	return max(3*renewEvery/2, period/2)
 }
@@ -187,16 +193,16 @@ func NextRenewals(renewEvery time.Duration) time.Duration { return 2 * renewEver
 // ---- Applications: waiting for replicas ----
 
 // FirstStart is how long a replica may need to start. It applies until the application has been
-// measured. Some applications wait for a lease or more before they first work. The entry matters
-// only for a long lease, because the caller also applies a fixed minimum.
+// measured. Some applications wait for a lease or more before they first work. The caller also
+// applies a fixed minimum, so FirstStart matters only if the lease is long.
 func FirstStart(lease time.Duration) time.Duration { return 10 * lease }
 
 // Start is how long a replica may need from its start to its first request or work. It is twice the
 // measured startup time, plus one lease, because a replica may wait out a lease before it acts.
 func Start(startup, lease time.Duration) time.Duration { return 2*startup + lease }
 
-// Attempt is how long a replica gets for one attempt at the lock while the victim is held up. It is
-// so short that a victim with a lease keeps that lease.
+// Attempt is how long another replica gets for one attempt at the lock while a fault delays the
+// victim. The time is short, so that the victim's lease, if it has one, does not expire meanwhile.
 func Attempt(lease time.Duration) time.Duration { return lease / 4 }
 
 // RestOfAttempt is how long a standby gets, after its first request, to finish its first attempt at
@@ -218,8 +224,8 @@ func NextTasks(every time.Duration) time.Duration { return 2 * every }
 
 // ---- Applications: telling a leader from replicas that take turns ----
 
-// LeaderGap is a threshold for the time between two units of work. A replica with gaps this long or
-// longer is possibly not a leader, because a leader works several times in a lease.
+// LeaderGap is a threshold for the time between two units of work. A leader works several times in
+// a ttl. So if the gaps are this long or longer, the replicas may be taking turns without a leader.
 func LeaderGap(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // SkipOverMean returns how long a gap in a replica's work must be to show that the replica skipped
@@ -232,9 +238,9 @@ func SkipOverLongest(longest time.Duration) time.Duration { return longest * 3 /
 
 // ---- Measuring a lock ----
 
-// SlowTakeover is a threshold for the measured time of a takeover. A longer time is measured again
-// if the host stalled. The stalls may have lengthened the takeover, and so every limit that is
-// derived from it.
+// SlowTakeover is a threshold for the measured time of a takeover. If a takeover took longer and
+// the host stalled, the takeover is measured again. The stalls may have lengthened it, which would
+// also lengthen every limit that is derived from it.
 func SlowTakeover(ttl time.Duration) time.Duration { return ttl * 5 / 4 }
 
 // SlowHandOff is like SlowTakeover, for the time of a hand-off.
@@ -245,13 +251,14 @@ func SlowHandOff(ttl time.Duration) time.Duration { return ttl / 8 }
 // may be shorter than the real lease.
 func OutlastsCrash(ttl time.Duration) time.Duration { return ttl * 3 / 4 }
 
-// MinMeasuredLease is the shortest measured lease that is plausible, given the time of a takeover.
-// The lease is measured up to the observer's last refused try. A much shorter result means that the
-// tries waited for the lock instead of being refused.
+// MinMeasuredLease is the shortest plausible result of measuring a lease, given the time of a
+// takeover. The measured lease ends with the observer's last refused try of a crashed holder's
+// lock. A result below MinMeasuredLease means that the tries waited for the lock instead of being
+// refused.
 func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 4 }
 
-// SameCall is the gap up to which two requests count as parts of one renewal or poll. No library
-// renews or polls that often.
+// SameCall is the gap up to which two requests count as parts of one renewal or poll. Two separate
+// renewals or polls are assumed to be further apart.
 func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 
 // BeforeTimeout is the age up to which a request has surely not timed out in its client.
@@ -260,16 +267,16 @@ func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestT
 // ---- Scheduling probes, and telling the user how long they take ----
 
 // Congestion is the rise in the server's latency at which fewer probes are run side by side. It is
-// small, so that the load falls long before requests time out.
+// small, so that the server is relieved long before requests time out.
 func Congestion(requestTimeout time.Duration) time.Duration { return requestTimeout / 16 }
 
 // LibraryProbe is about how long a probe of a library takes.
 func LibraryProbe(lease time.Duration) time.Duration { return 4 * lease }
 
-// ApplicationProbe is about how long a probe of an application takes. crashRun is the length of the
-// run that measured the takeover after a crash. If nobody took over, that run was much longer than
-// a probe. So the estimate is capped by means of workLimit, the longest wait for some replica to
-// work.
+// ApplicationProbe is about how long a probe of an application takes. The estimate is based on
+// crashRun, the length of the run that measured the takeover after a crash. If nobody took over,
+// that run was much longer than a probe, so the estimate has a cap. The cap is based on workLimit,
+// the longest time for which a probe waits until some replica works.
 func ApplicationProbe(crashRun, workLimit time.Duration) time.Duration {
 	return min(2*crashRun, workLimit*3/2)
 }

@@ -9,7 +9,7 @@ import (
 
 // A Call is one operation of a client, such as an acquire or a release.
 type Call struct {
-	// Span lasts from the invoke until the call returns or its client crashes. To is Never if
+	// Span lasts from the invoke until the call returns or its client crashes. Span.To is Never if
 	// neither happens.
 	Span
 	// Op, Mode, Try, Client and Lock are copied from the event that invoked the call.
@@ -24,25 +24,28 @@ type Call struct {
 	// Began and Ended are the events at which the call began and ended. Ended is -1 if the call never
 	// ended.
 	Began, Ended int
-	// Finished is To, or the end of the history if that is earlier.
+	// Finished is Span.To, or the end of the history if that is earlier.
 	Finished time.Duration
 	// Result is the event with which the call returned. It is never nil: if the call did not
 	// return, Result points to an empty event.
 	Result *history.Event
 	// Canceled is when the caller first canceled the call or closed the client, or Never.
 	Canceled time.Duration
-	// GiveUpEvent is the event that tells an acquire to stop waiting, or -1. Normally that is the
-	// event at which the caller gave up (history.OpGiveUp). Without such an event, it is the last
-	// close of the client during the acquire. If the caller had already closed the client, it is the
-	// invoke of the acquire.
+	// GiveUpEvent is the event that tells an acquire to stop waiting. It is -1 if there is none.
+	// Otherwise it is, in order of preference:
+	//
+	//   - the event at which the caller gave up (history.OpGiveUp);
+	//   - the last close of the client during the acquire;
+	//   - the invoke of the acquire itself, if the caller had already closed the client.
 	GiveUpEvent int
-	// Revived marks a stand-in that is not a call of the history. With some locks, a request that a
-	// fault has delayed can recreate a holder's key after the acquire has returned, even if the
-	// acquire failed (see history.Cleanup). The stand-in is a copy of that acquire with an unknown
-	// outcome, and appears only in Lock.Attempts.
+	// Revived marks a Call that no client made, and that stands for a delayed request of an
+	// acquire. With some locks, such a request can create the client's key in the store again after
+	// the acquire has returned, even if the acquire failed (see history.Cleanup). The Call is a
+	// copy of that acquire with an unknown outcome, and appears only in Lock.Attempts.
 	Revived bool
 
-	// process is the process that made the call. See history.Event.Process.
+	// process is the history.Event.Process of the call, which identifies a sequence of calls that
+	// do not overlap. It is not a process of the operating system.
 	process int
 	// settled is the last time at which the call may take effect. Index.settle sets it for releases,
 	// and for the calls in Lock.Attempts that are in doubt. It is -1 if the call cannot have had an
@@ -117,8 +120,8 @@ func (k *Call) ReturnedAt() time.Duration {
 // its result. It returns 0 if the history records no such bound.
 func (k *Call) NotAfter() time.Duration { return time.Duration(k.Result.NotAfter) }
 
-// AppliedBy is like NotAfter, but if the history records no bound, it returns the time after which
-// the checker assumes that k has no further effect.
+// AppliedBy is like NotAfter. But if the history records no bound, AppliedBy returns the time at
+// which k settled: the checker assumes that k has no effect after that time.
 func (k *Call) AppliedBy() time.Duration { return cmp.Or(k.NotAfter(), k.settled) }
 
 // Holder returns the client that the result of k named as the lock's holder, or -1 if it named

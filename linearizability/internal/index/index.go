@@ -52,7 +52,8 @@ type Index struct {
 	HasRequestCounts bool
 	// Pauses are the intervals in which a client was paused or the host stalled, sorted by start.
 	Pauses []history.Interval
-	// TimerSlack is added to every deadline, because the timers of a real host fire late.
+	// TimerSlack is added to the checker's time limits, because the timers of a real host fire
+	// late.
 	TimerSlack time.Duration
 
 	crashes map[int][]int // by client, the events at which it crashed
@@ -73,7 +74,8 @@ type Lock struct {
 	// may have changed the lock, or their results may name its holder.
 	//
 	// The calls that ended come first, in the order in which they ended. Then come the calls that
-	// never ended, and last the stand-ins for late requests (see Call.Revived).
+	// never ended. Last come the entries that are not real calls, but stand for a delayed request
+	// of an acquire (see Call.Revived).
 	Attempts []*Call
 	// Tampered lists, in ascending order, the times at which something other than a client changed
 	// the lock's record. In a probe, a fault that breaks the server's guarantees counts as such a
@@ -113,8 +115,8 @@ func (x *Index) TimeOrEnd(event int) time.Duration {
 func (x *Index) WaitEnd(k *Call) time.Duration { return min(k.To, x.TimeOrEnd(k.GiveUpEvent)) }
 
 // WaitsBefore is like WaitEnd, but returns Never if the acquire k was still waiting when the
-// recording ended. So k was waiting at every instant between its invoke and the result, and even a
-// grant at the very end of the recording falls within the wait.
+// recording ended. Use it as an exclusive upper bound of the wait: a grant at the very end of the
+// recording then still falls within the wait.
 func (x *Index) WaitsBefore(k *Call) time.Duration {
 	if k.GiveUpEvent < 0 {
 		return k.To
@@ -145,12 +147,14 @@ func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 	return lo, max(lo, l.GrantsBefore(to))
 }
 
-// WritersAfter returns a function that takes a time t. The function considers the exclusive
-// acquires of l that were sent after t, and returns when the first of them succeeded, or Never if
-// none did. Whoever held l at t has certainly lost the lock by then.
+// WritersAfter returns a function that takes a time t. The function looks at the exclusive acquires
+// of l that were sent after t and succeeded. It returns the earliest time at which one of them
+// returned, or Never if there is none. Whoever held l at t has certainly lost the lock by that
+// time.
 //
-// If unlimited is true, only acquires that wait without a time limit count. Such an acquire cannot
-// pass the queue of a fair lock, so its grant also shows that all earlier waiters are gone.
+// If unlimited is true, only acquires that wait without a time limit count. A fair lock does not
+// let such an acquire overtake earlier waiters. So its grant also shows that those waiters are
+// gone.
 func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.Duration {
 	writers := slices.DeleteFunc(slices.Clone(l.Grants), func(g *Grant) bool {
 		limited := g.Acquire.Try || x.Events[g.Acquire.Began].HasLimit

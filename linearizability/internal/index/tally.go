@@ -14,7 +14,8 @@ type Exemption uint8
 const (
 	// NotExempt means that the case is checked.
 	NotExempt Exemption = iota
-	// ExemptOwnLease means that two grants to one client may be the same lease.
+	// ExemptOwnLease means that two grants to one client may be a single lease in the store. For
+	// example, releasing one of the grants may then have ended the other.
 	ExemptOwnLease
 	// ExemptUnknownOutcome means that a request got no definite answer, and may have taken effect.
 	ExemptUnknownOutcome
@@ -33,8 +34,8 @@ const (
 	// ExemptNotMeasured means that the history lacks a measurement that the case needs, such as a
 	// token or a round trip.
 	ExemptNotMeasured
-	// ExemptCutShort means that the case ended before its deadline: the client crashed, released the
-	// lock or was closed, or the run ended.
+	// ExemptCutShort means that the case ended before the time limit that was to be checked: the
+	// client crashed, released the lock or was closed, or the run ended.
 	ExemptCutShort
 	numExemptions
 )

@@ -15,8 +15,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The type stored is a value of a lock's data, with the event in which a holder read or wrote the
-// value.
+// A stored is one value of a lock's data, with the event in which a holder read or wrote the value.
 type stored struct {
 	value int64
 	at    int // the index of the event
@@ -24,13 +23,12 @@ type stored struct {
 
 // A dataUse is what the holder of one grant did with the data of its lock.
 type dataUse struct {
-	// The field found is the value that the holder read, or nil if the holder did not read the data.
+	// The value that the holder read, or nil if the holder did not read the data.
 	found *stored
 	// changes are the values that the holder may have left in the store, oldest first. A change is
 	// uncertain at first, because the lock stores it only with a later write, such as a renewal.
 	changes []stored
-	// The field sure is true if changes[0] was definitely stored, and so has replaced all earlier
-	// values.
+	// Whether changes[0] was definitely stored, and so has replaced all earlier values.
 	sure bool
 }
 
@@ -49,9 +47,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
 			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))
 		})
-		// The slice possible has the values that the data may have now. It is empty while the value is
-		// unknown: at the start and after tampering, until a holder reads the data or definitely stores
-		// a value.
+		// Keep a list of the values that the data may have now. An empty list means that the value
+		// is unknown. That is so at the start and after tampering, until a holder reads the data or
+		// definitely stores a value.
 		var possible []stored
 		epoch := 0
 		for _, g := range grants {
@@ -139,7 +137,7 @@ func (u *dataUse) add(i int, e *history.Event) {
 }
 
 // dataViolation returns the violation for a holder that read an impossible value, use.found. The
-// argument last is the last value that the data is known to have had.
+// second argument is the latest value that the data is known to have had.
 func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
 	e := &x.Events[use.found.at]
 	before := &x.Events[last.at]

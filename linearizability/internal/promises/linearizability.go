@@ -1,8 +1,9 @@
 package promises
 
 // This file checks the property lock-linearizability. It translates the grants and responses of a
-// lock into the holds of package model, which asks Porcupine, a linearizability checker, whether
-// they can be put in a legal order. conflict.go writes the messages for the violations.
+// lock into values of type model.Hold. Package model then asks Porcupine, a linearizability
+// checker, whether those holds can be put in a legal order. conflict.go writes the messages for the
+// violations.
 
 import (
 	"cmp"
@@ -32,8 +33,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 	answers := 0
 	for _, l := range x.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
-		// First check that the unexpired leases fit the permits. Leases of one client may overlap
-		// unless the lock promises NoRetake, because they may be the same lease.
+		// First check that the unexpired leases never outnumber the permits. Two grants to one
+		// client may overlap, because they may be the same lease. That is not allowed if the lock
+		// promises NoRetake: that a client is never granted a lock which it already holds.
 		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
 		if p.Promises.Holders > 1 {
 			continue
@@ -56,9 +58,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 }
 
 // whyUncheckable returns the reason why lock-linearizability cannot be checked with the promises in
-// p, or "" if it can be. The check needs a promise that some response could contradict, such as
-// ShortestLease. For a lock with one permit, it is also enough to promise Tokens, or that a
-// successful release proves that the lock was held.
+// p, or "" if it can be. The check needs a promise that some response could contradict.
+// ShortestLease is such a promise for any lock. For a lock with one permit, Tokens and
+// history.ReleaseProvesHeld are too.
 func whyUncheckable(p *history.Params) string {
 	switch promised := &p.Promises; {
 	case promised.ShortestLease > 0:
@@ -77,9 +79,9 @@ func whyUncheckable(p *history.Params) string {
 // Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
 // lease can have ended in the store. It also tallies the grants whose end is uncertain.
 //
-// These intervals need a check of their own, besides the check of LeaseHolds. That check lets a
-// lease end as soon as its client may have acquired the lock again. But a client that acquires the
-// lock again does not free it for other clients.
+// These intervals find violations that the holds of LeaseHolds miss. There, a lease may end as soon
+// as its client may have acquired the lock again. But a client that acquires the lock again does
+// not free it for other clients.
 func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
@@ -90,8 +92,9 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
-		// A client that acquires its own lease again keeps the lock in the same mode until
-		// g.KeptMode. It may then have become a reader, which still keeps writers out until g.Kept.
+		// The client may have acquired its own lease again, perhaps in shared mode. It certainly
+		// had the lock in the mode of g until g.KeptMode. After that it was at least a reader, and
+		// so kept writers out, until g.Kept. Make one interval for each of the two times.
 		lease := *h
 		lease.To = max(g.KeptMode, end.From)
 		asReader := *h
@@ -110,7 +113,7 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 // countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
 // otherwise. The argument end is the earliest time at which g may have ended.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
-	// released is true if no release is in doubt: the release succeeded, or none was made.
+	// The release leaves no doubt if it succeeded, or if none was made.
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
 	switch {
 	case g.Doubt != index.NotExempt:
@@ -120,23 +123,21 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 		// the lease may have expired before the acquire returned.
 		x.tally.Count(index.ExemptMayHaveExpired)
 	case !released:
-		// Even a release that reported failure may have ended the grant, if it was retried after a
-		// first request had taken effect.
+		// The release is in doubt, or it failed. Even a failed release may have ended the grant:
+		// its first request may have taken effect, and only a retry of that request failed.
 		x.tally.Count(index.ExemptUnknownOutcome)
 	}
 }
 
-// possibleEnds returns two intervals. The first is the time in which the lease of g may have ended
-// in the store. The second, gap, is a part of the first in which the lease cannot have ended, and
-// is usually empty.
-//
-// In general, the interval begins with the invoke of the release or with the earliest possible
-// expiry, whichever comes first, and it has no end. The lease cannot have ended before its last
-// successful renewal was sent, because a lease that the store has ended never comes back. The
-// results of the release and of failed renewals narrow the interval.
+// possibleEnds returns the interval in which the lease of g may have ended in the store. The second
+// result is a part of that interval in which the lease cannot have ended, and is usually empty.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
 	release := g.Release.From
+	// Begin with the widest interval. It starts with the invoke of the release or with the earliest
+	// possible expiry, whichever comes first. But it does not start before the last successful
+	// renewal was sent (g.Extended), because a lease that the store has ended never comes back.
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
+	// Narrow the interval by the result of the release.
 	switch {
 	case g.Merged:
 		// The client may have acquired the same lease again as another grant. A response about one
@@ -152,9 +153,9 @@ func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval)
 		// The store refused the release, because the lease was already over.
 		to = g.Release.ReturnedAt()
 	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from:
-		// The release did not take effect, so the lease can only expire. Either the history says so, or
-		// a renewal that was sent after NotAfter still succeeded. NotAfter is the last time at which
-		// the release could have taken effect.
+		// The release did not take effect, so the lease can only have expired. Either the history
+		// says so directly, or the lease still existed after the last time at which the release
+		// could have taken effect (NotAfter).
 		from = max(g.Extended, g.Expiry)
 	case g.Release.NotAfter() > 0:
 		// The release is in doubt. It took effect by NotAfter or never, so the lease cannot end
@@ -174,9 +175,10 @@ func interval(from, to time.Duration) model.Interval {
 }
 
 // LeaseHolds returns the model and the holds for the check of lock-linearizability on l. The lock
-// must have a single permit. There is a hold for each grant, and for some of the attempts (see the
-// function reports). The hold of l.Grants[i] has the ID i, and the hold of l.Attempts[i] has the ID
-// len(l.Grants)+i.
+// must have a single permit. There is a hold for each grant. Some attempts get a hold too, such as
+// a refused acquire that names the holder.
+//
+// The hold of l.Grants[i] has the ID i, and the hold of l.Attempts[i] has the ID len(l.Grants)+i.
 func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	var holds []*model.Hold
 	asking := index.ClientIntervals{}  // when each client had an acquire in progress
@@ -192,8 +194,9 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 		h.Acquire = interval(g.Sent, g.Acquire.To)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
 		if h.End.From > h.Acquire.To {
-			// The grant certainly had the lock when its acquire returned. Let it start at that instant,
-			// because a longer hold could only conflict with more holds.
+			// The client certainly had the lock when its acquire returned. Let the hold start at
+			// that instant. An earlier start need not be tried, because it could only add
+			// conflicts.
 			h.Acquire.From = h.Acquire.To
 			certain.Of(g.Client).Add(g.Acquire.To, h.End.From)
 		}
@@ -209,16 +212,17 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 	return model.Lease{Tokens: p.Promises.Tokens}, holds
 }
 
-// reports returns the holds that stand for attempts of l. A response that names a holder, and could
-// be wrong, becomes a model.Reported hold: a claim that the named client had the lock during the
-// call. An acquire in doubt that may explain such a response becomes a model.Indeterminate hold,
-// which may or may not have taken effect.
+// reports returns the holds that stand for attempts of l. They are of two kinds:
 //
-// The argument asking has the intervals in which each client had an acquire in progress. The
-// argument certain has the intervals in which each client certainly had the lock.
+//   - A model.Reported hold stands for a response that names a holder and could be wrong. It claims
+//     that the named client had the lock during the call.
+//   - A model.Indeterminate hold stands for an acquire in doubt that may explain such a response.
+//     The acquire may or may not have taken effect.
+//
+// The last two arguments have, for each client, the intervals in which it had an acquire in
+// progress, and the intervals in which it certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
-	// The map last has, for each client, the end of the last call that named the client as the
-	// holder.
+	// For each client, the end of the last call that named the client as the holder.
 	last := map[int]time.Duration{}
 	for i, t := range l.Attempts {
 		switch {

@@ -25,13 +25,13 @@ type resource struct {
 	value int64
 	// valueAt is the event of the access that set value.
 	valueAt int
-	// newest is the newest grant with an accepted access (see newerThan), or nil.
+	// newest is the newest grant (see newerThan) whose holder made an accepted access, or nil.
 	newest *index.Grant
-	// newestAt is the event of the last access with the grant in the field newest.
+	// newestAt is the event of that holder's last accepted access.
 	newestAt int
-	// newestExclusive is the newest exclusive grant with an accepted access, or nil.
+	// newestExclusive is like newest, but considers only exclusive grants.
 	newestExclusive *index.Grant
-	// newestExclusiveAt is the event of the last access with the grant in the field newestExclusive.
+	// newestExclusiveAt is like newestAt, for newestExclusive.
 	newestExclusiveAt int
 }
 
@@ -49,9 +49,8 @@ func (x *checker) unfencedEffect(p *history.Params) verdict.Property {
 	return x.protectedEffect(false, p.Promises.Tokens)
 }
 
-// protectedEffect replays the accesses to the fenced resources if its first argument is true, and
-// otherwise the accesses to the unfenced resources. The argument tokens says whether the lock
-// promises fencing tokens. There are two kinds of violation:
+// protectedEffect replays the accesses to either the fenced or the unfenced resources. The second
+// argument says whether the lock promises fencing tokens. There are two kinds of violation:
 //
 //   - An access is stale if the resource accepted it after another access that was made with a
 //     newer grant. It is not stale if both grants are shared.
