@@ -22,9 +22,9 @@ import (
 // If h is malformed or p is invalid, every property is Unknown. If ctx is done before the check has
 // finished, the properties that have not been decided are Unknown.
 //
-// If the clients are replicas of a scheduler or a queue that take turns at tasks, the history is
-// checked against the rules of docs/reference/tasks.md instead, and the verdict has only their
-// properties.
+// If the run has the kind history.KindTasks, its clients are replicas of a scheduler or a queue.
+// The history is then checked against the rules of docs/reference/tasks.md instead, and the verdict
+// has only the properties of those rules.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
@@ -33,9 +33,9 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
 		return v
 	}
-	// First check what the lock promises. A property that is skipped keeps the zero status, which
-	// is Unknown.
+	// First check what the lock promises.
 	for _, def := range promises.Properties {
+		// If the property is not checked, its status stays zero, which is Unknown.
 		property := verdict.Property{Detail: "not checked: the checker was stopped"}
 		switch {
 		case err != nil:
@@ -51,10 +51,10 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		}
 		property.Name = def.Name
 		property.Class = def.Class
-		// Two properties do not affect the overall verdict. One is ProtectedEffectUnfenced, because
-		// no lease can keep a paused holder away from a resource that ignores fencing tokens. The
-		// other is mutual exclusion if the lock promises FencedOnly, because that promise admits
-		// that holders may overlap.
+		// An informational property does not affect the overall verdict. There are two:
+		//   - ProtectedEffectUnfenced, because no lease can keep a paused holder away from a resource
+		//     that ignores fencing tokens;
+		//   - mutual exclusion, if the lock promises FencedOnly and so admits that holders may overlap.
 		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
 			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
 		v.Properties = append(v.Properties, property)
@@ -83,7 +83,10 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 }
 
 // Validate returns an error if h is malformed. [Check] refuses a malformed history, because a
-// mistake in the recording would look like a bug in the lock. In a valid history:
+// mistake in the recording would look like a bug in the lock.
+//
+// A process here is a value of history.Event.Process, and not a process of the operating system. In
+// a valid history:
 //
 //   - Times never decrease, and each phase is allowed for its operation.
 //   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
@@ -110,9 +113,9 @@ func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if len(h) > math.MaxInt32 {
 		return nil, errors.New("too many events")
 	}
-	// A history is first checked strictly, as if the host had never stalled. So build the index
-	// without the stalls, which would extend its deadlines. The timeline keeps the stalls for a
-	// second check, which is made only if the strict check does not pass.
+	// A history is first checked as if the host had never stalled. So build the index without the
+	// stalls, which would extend the time limits. The timeline keeps the stalls for a second check,
+	// which is made only if the first does not pass.
 	strict := p
 	strict.Stalls = nil
 	x, err := index.New(&strict, h)

@@ -45,9 +45,9 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	// A question asks whether some holds are linearizable for a model, which is a definition of a
-	// correct lock. There is a question for each kind of conflict, the gravest first. The page
-	// shows the first conflict that is found.
+	// A question asks whether a correct lock could have granted some holds. Its field model defines
+	// what a correct lock is. There is a question for each kind of conflict, the gravest first. The
+	// page shows the first conflict that is found.
 	type question struct {
 		model model.Model
 		holds []*model.Hold

@@ -31,8 +31,8 @@
 //     list of those faults. A campaign is a series of random runs with different seeds.
 //   - In a probe, the victim is client 0, at which the fault is aimed. The contender is client 1,
 //     which competes with the victim for the lock.
-//   - A fault fires when it begins to have an effect. A fault that waits for a certain request is
-//     armed until that request comes.
+//   - A fault fires when it begins to have an effect. A fault that is aimed at a certain request is
+//     first armed, and fires only when that request comes.
 //
 // # Generators
 //
@@ -40,7 +40,7 @@
 //
 //	random   random runs
 //	library  one probe of a lock library
-//	replica  one probe of an application, as package leader or tasks directs
+//	replica  one probe of an application, whose script is in package leader or package tasks
 //	bench    benchmarks
 //
 // Simulating a scenario again gives exactly the same run. On a real server, the same scenario may

@@ -2,7 +2,7 @@
 // them too, because a probe must wait for at least as long as the checker allows.
 //
 // Begin with checker.go, which is the table of all limits. docs/reference/checker.md has the rules
-// that use them. work.go applies a limit to divide the work of an application into intervals.
+// that use them. work.go finds the intervals in which each replica worked without a long gap.
 //
 // The comments use these terms:
 //

@@ -36,8 +36,8 @@ const (
 	ServerCall = "server"
 )
 
-// ReuseSuffix is appended to the name of a script in Mechanism.Call. It means that the harm showed
-// only after the script's last release, when a client took the lock again.
+// ReuseSuffix is appended to the name of a script in Mechanism.Call if the symptom showed only
+// after the script's last release, when a client took the lock again.
 const ReuseSuffix = "+" + script.StepReuse
 
 // A Trigger says how a fault disturbs a call. Many faults have the same trigger, because they look
@@ -101,14 +101,14 @@ func (m Mechanism) SameCall(other Mechanism) bool {
 	return m.General() || other.General() || m.Call == other.Call
 }
 
-// ByContract returns the mechanism of a symptom that follows from the kind of lock, and so does not
-// depend on the call. There are two such cases: another declared contract would allow the symptom,
-// or the lock has no means to prevent it. For any other symptom, ok is false.
+// ByContract returns the mechanism of a symptom that follows from the kind of lock, whichever call
+// was disturbed. There are two such cases: another declared contract would allow the symptom, or
+// the lock has no means to prevent the symptom. In any other case, ok is false.
 func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	f := r.Scenario.Probe.Fault
 	m = Mechanism{Call: LockCall, Trigger: AnyFault, Symptom: s.Kind, Declare: s.Declare}
-	// With --strict, a limitation is graded as a violation. It can still be recognized by s.Lacks,
-	// which names the ability that the lock would need to prevent it.
+	// With --strict, a limitation is graded as a violation, so look at s.Lacks too. That field
+	// names the ability that the lock would need to prevent the symptom.
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case m.Undeclared():
@@ -145,18 +145,18 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 // is a violation that no declared contract would allow.
 type Grouping struct {
 	// IDPerProbe gives each probe that shows a bug an ID of its own, even if a simpler probe shows
-	// the same mechanism. It is for subjects whose calls cannot be seen, so that only the fault
-	// tells their bugs apart. A baseline that accepts a symptom after one fault then does not accept
-	// it after another.
+	// the same mechanism. A baseline that accepts a symptom after one fault then does not accept
+	// the symptom after another fault.
+	//
+	// Set IDPerProbe if the subject's calls cannot be seen, so that only the fault tells bugs
+	// apart.
 	IDPerProbe bool
-	// SameCause compares the mechanisms of two bugs with the same symptom. The second bug has the
-	// simpler probe. If SameCause returns true, the first bug is listed under the finding of the
-	// second. That shortens the report, but the first bug keeps its ID. SameCause must not be nil.
+	// SameCause reports whether the bug with the mechanism m probably has the same cause as another
+	// bug, which has the same symptom and a simpler probe. If so, the report lists the bug under
+	// the other bug's finding. Each bug keeps its own ID. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
-	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another.
-	// Otherwise their probes are compared too, in two ways. A bug is also listed under a probe that
-	// differs from its own only by a simpler reaction. And it is listed under a probe without a
-	// fault only if its own probe makes all of that probe's unusual calls (see
-	// script.Sequence.Features).
+	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another. If it
+	// is false, package explore also compares the probes of the two bugs; see failure.simplifiesTo
+	// in that package.
 	ByMechanismAlone bool
 }

@@ -12,9 +12,10 @@
 // traffic of each client passes through a proxy, which injects the network faults.
 //
 // This package has the backends that need no SDK (the Go client library of a server): [Memory],
-// [File], [None] and [Server]. The others are in the module internal/servers. To look up a backend
-// by name, a caller passes [Find] the list of kinds that its binary includes. Only package locktest
-// uses a registry instead; see the subpackage named linked.
+// [File], [None] and [Server]. The others are in the module internal/servers.
+//
+// [Find] looks up a backend by name, in a list of Kinds that the caller supplies. Package locktest
+// has no such list, and uses package backend/linked instead.
 package backend
 
 import (
@@ -37,17 +38,17 @@ type Kind struct {
 	// uses the same name. Server is empty if the backend needs no server.
 	Server string
 	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults.
-	// The list need not be complete, because world.Lacks infers from it which other faults are
-	// possible. For example, a backend that lists partitions has proxies. So the list must include
-	// every network fault and failover that the backend supports. An empty list stands for
-	// LibraryFaults.
+	// If it is empty, the constant LibraryFaults applies.
+	//
+	// The list must have every network fault and failover that the backend supports. It may leave
+	// out other faults, which world.Lacks infers. For example, a backend that lists partitions has
+	// proxies, and so supports the faults that need a proxy.
 	Faults string
 	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
 	// by subjects that connect by themselves, such as client libraries and programs.
 	NoStore bool
-	// NeedsSDK means that this Kind lacks a Store, but that package internal/servers/sdk has a
-	// version of the backend with a Store. If NeedsSDK is set, NoStore is set too. If the backend
-	// cannot be used at all without the SDK, Open is nil as well.
+	// NeedsSDK means that this Kind has no Store, but that package internal/servers/sdk has a
+	// version of the backend with one. NoStore is then set too. Open may be nil.
 	NeedsSDK bool
 	// OneRecord means that the store keeps all locks in one record, so that writes to different
 	// locks conflict with each other.
@@ -57,10 +58,9 @@ type Kind struct {
 	// duplicate a request only in HTTP and NATS. It can answer a request with a refusal, as if it
 	// were the server, only in HTTP.
 	Protocol live.Protocol
-	// Attach returns a Store for a client that runs in a child process. The parent process has
-	// already opened the backend, and the argument s is the subject.Env.Server that the parent gave
-	// to the client. The returned function hangUp closes the connection. Attach is nil if the
-	// backend does not support clients in child processes.
+	// Attach returns a Store for a client that runs in a child process, and a function that closes
+	// the connection. The parent process has already opened the backend, and s says where to find
+	// it. Attach is nil if the backend does not support clients in child processes.
 	Attach func(ctx context.Context, s subject.Server, o Options) (store lock.Store, hangUp func(), err error)
 	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
 	// Faults.Start. If Restarts is nil, the server cannot be restarted.
@@ -92,8 +92,8 @@ type Options struct {
 	// to connect times out after twice this interval. Zero means 500 ms.
 	PingEvery time.Duration
 	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server then
-	// runs with libfaketime, which fakes the time for a process but slows the process down. Open
-	// succeeds even if the clock cannot be made settable.
+	// runs more slowly, under the library libfaketime. If the clock cannot be set on this host,
+	// Open still succeeds, and Faults.Clock returns the error.
 	ClockFaults bool
 }
 
@@ -102,8 +102,8 @@ type Instance interface {
 	// Describe returns the name and version of the server, and says so if the server is an
 	// emulator.
 	Describe() string
-	// Address returns the host:port of the server for the given client, whose proxy forwards to
-	// that address. The result is "" if the backend has no network.
+	// Address returns the host:port to which the given client's proxy forwards. In a cluster, it
+	// may differ between clients. It is "" if the backend has no network.
 	Address(client int) string
 	// Connect returns a connection that the given client shares with no other client. If the
 	// argument via is not empty, Connect dials that address instead of the server. It is normally
@@ -122,14 +122,13 @@ type Connection struct {
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
 	Access subject.Credentials
-	// Baseline gives benchmarks the cost of a bare write, which no lock on this store can beat. It
-	// creates a record under the given key, which must not exist yet, and returns a function that
-	// updates the record with one conditional write. That function calls the store's client library
-	// directly, on the same connection as Store.
+	// Baseline lets a benchmark measure a bare write, which no lock on this store can beat. It
+	// creates a record under the given key, which must not exist yet. The returned Swap updates
+	// that record through the store's client library, on the same connection as Store. Baseline is
+	// nil if Kind.NoStore is set.
 	//
 	// If clients can watch the store for changes, the record is outside the namespace of the locks.
-	// Otherwise the server would have to notify those clients, which would slow the writes down.
-	// Baseline is nil if Kind.NoStore is set.
+	// Inside that namespace, each write would be slowed by notifying the watching clients.
 	Baseline func(ctx context.Context, key string) (Swap, error)
 	// Close closes the connection. Calls in progress return an error.
 	Close func()
@@ -157,8 +156,10 @@ type Faults struct {
 	// stays connected. The argument d is the delay, and 0 removes the delay.
 	Lag func(d time.Duration) error
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
-	// time to confirm the change. It needs Options.ClockFaults and a server that Open started. If
-	// the clock cannot be set on this host, the error says how to make it possible, and wraps
+	// time to confirm the change. Clock works only if Options.ClockFaults was set and Open started
+	// the server.
+	//
+	// If the clock cannot be set on this host, the error says how to make that possible, and wraps
 	// errors.ErrUnsupported.
 	Clock func(offset time.Duration) error
 }

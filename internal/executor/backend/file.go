@@ -35,7 +35,7 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 		return nil, err
 	}
 	// The records of Connection.Baseline have a directory of their own, so that clients that watch
-	// the locks do not slow the baseline down.
+	// the locks do not slow down the writes to those records.
 	locks := filepath.Join(temp.Path(), "locks")
 	baseline := filepath.Join(temp.Path(), "baseline")
 	for _, dir := range []string{locks, baseline} {

@@ -14,13 +14,13 @@
 //   - A process number (history.Event.Process) identifies a sequence of calls that do not overlap.
 //     It belongs to a Thread, and has nothing to do with the processes of the operating system.
 //   - A hold is the time in which a client believes that it holds the lock. The checker looks for
-//     holds that overlap, so the history must show exactly when each hold ends. To poll a grant is
-//     to read the state of its lease and to record any change; see hold.go.
+//     holds that overlap, so the history must show exactly when each hold ends.
+//   - To poll a grant is to read the state of its lease and to record any change; see hold.go.
 //   - True time is the time of the world in which the clients run, which no fault changes. The
 //     history is in true time. Each client also has a clock of its own, which faults may make
 //     wrong.
-//   - A locker is one client's instance of the lock library (subject.Locker). A close is a call of
-//     the locker's Close method, which releases all the locker's leases.
+//   - A locker is one client's instance of the lock library (subject.Locker).
+//   - A close is a call of the locker's Close method, which releases all the locker's leases.
 //   - A program is a subject that runs in a process of its own and is called through an adapter.
 //     Its leases are called remote (subjects.Remote). This package cannot read the state of a
 //     remote lease. It knows only the program's last report, which is a message with that state and

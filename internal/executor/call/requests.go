@@ -30,7 +30,7 @@ type requestCounter struct {
 	atomic.Int32
 	// health tells whether a slow server may have inflated the count.
 	health *serverHealth
-	// The field from is the true time at which the call began.
+	// The true time at which the call began.
 	from time.Duration
 	// refused is set if the store has rejected a request with lock.ErrRefused, which a retry does
 	// not cure.
@@ -43,10 +43,9 @@ type requestCounter struct {
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// The field answered has the key and the expected revision of the last CompareAndSwap that
-	// succeeded or conflicted, or is nil. After either result, the key no longer has that revision.
-	// So if the lock has sent the same write twice, and the other copy gets no response, that copy
-	// cannot be applied any more and is not in doubt.
+	// The key and the expected revision of the last CompareAndSwap that succeeded or conflicted, or
+	// nil. After either result the key does not have that revision, so no other write that expects
+	// it can be applied.
 	answered atomic.Pointer[version]
 }
 
@@ -70,9 +69,9 @@ func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *req
 // extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
 func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
 
-// The method since is like the method sent, but counts the requests of a later operation that uses
-// the same counter, such as a renewal. The arguments are the true time at which that operation
-// began, and the value that the counter had then.
+// The method since is like the method sent, but for a later operation that shares the counter, such
+// as a renewal. It takes the true time at which that operation began, and the counter's value at
+// that time.
 func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	if !n.health.healthySince(from) {
 		return 0
@@ -89,11 +88,10 @@ func (n *requestCounter) since(from time.Duration, before int32) int32 {
 type serverHealth struct {
 	// now returns the true time.
 	now func() time.Duration
-	// The field lease is the ttl of the run. It is 0 in the simulator, which turns the tracking
-	// off.
+	// The ttl of the run. It is 0 in the simulator, which turns the tracking off.
 	lease time.Duration
-	// The field from is the true time, in nanoseconds, at which the server begins to count as
-	// healthy. That is one ttl after the latest request that ended without a response.
+	// The true time, in nanoseconds, at which the server begins to count as healthy. That is one
+	// ttl after the latest request that ended without a response.
 	from atomic.Int64
 }
 
@@ -135,18 +133,14 @@ func (s countingStore) count(ctx context.Context) *requestCounter {
 }
 
 // observe notes the result of a request for key. n is the request's counter, and may be nil.
-//
-// A response that shows the state of the lock's record ends any doubt about an earlier write. A
-// lock may also have auxiliary keys, such as one for each waiter's ticket or for each shared
-// holder. A response about an auxiliary key normally leaves the doubt, because it says nothing
-// about the record.
-//
-// The exception is a shared acquire. A shared holder has the lock only while its own auxiliary key
-// exists. Once the client has deleted that key, it no longer matters whether the write of the
-// record was applied.
 func (s countingStore) observe(n *requestCounter, key string, err error) {
 	s.health.observe(err)
 	n.observe(err)
+	// A response about the lock's record ends any doubt about an earlier write. A response about an
+	// auxiliary key, such as a waiter's ticket, says nothing about the record.
+	//
+	// In a shared acquire, a response about any key ends the doubt. A shared holder has the lock
+	// only while its own auxiliary key exists, so deleting that key makes the write harmless.
 	if n != nil && isAnswer(err) && (n.shared || !lock.IsAuxiliary(key)) {
 		n.inDoubt.Store(false)
 	}
@@ -209,8 +203,8 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	if n == nil || lock.IsAuxiliary(key) {
 		return rev, err
 	}
-	// A write without a response is in doubt, unless another write that expected the same revision
-	// has been answered; see requestCounter.answered.
+	// A write without a response is in doubt. The exception is a write that the lock sent twice:
+	// once one copy has succeeded or conflicted, the other copy can no longer be applied.
 	if err == nil || errors.Is(err, lock.ErrConflict) {
 		n.answered.Store(&version{key, old})
 	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {

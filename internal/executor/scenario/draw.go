@@ -14,9 +14,13 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Draw returns s with the given seed, and with everything that is generated from the seed: the
-// subject's features, the size of the run, the clients' lease settings, the variant, the prologue,
-// and a plan with faults of the kinds in s.Kinds. It replaces whatever an earlier Draw generated.
+// Draw returns s with the given seed, and with everything that is generated from the seed. It
+// replaces whatever an earlier Draw generated:
+//
+//   - the features, which are the options of the subject that the run turns on;
+//   - the numbers of clients and locks, and the clients' lease settings;
+//   - the variant and the prologue;
+//   - a plan with faults of the kinds in s.Kinds.
 //
 // If ratePPM is not 0, every clock-rate fault changes the rate of a clock by that amount, in parts
 // per million.
@@ -35,9 +39,10 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		}
 	}
 
-	// Draw the clients. They get different lease settings only if the subject accepts those
-	// settings and can keep its promises under them.
+	// Some seeds add clients and locks.
 	s = s.withCrowd(subject)
+	// Some seeds give the clients different lease settings. Drop those settings if the subject
+	// rejects them, or cannot keep its promises under them.
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
@@ -62,10 +67,9 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		ClockRatePPM:     ratePPM,
 	}
-	// On a real backend the executor may be unable to see single requests, so faults begin at fixed
-	// times. The exception is a run whose s.Kinds include a fault that acts on single messages.
-	// Such a fault can be injected only if requests are visible, so that run may aim its other
-	// faults at requests too.
+	// On a real backend, faults begin at fixed times and not at requests, because the executor may
+	// be unable to see single requests. But if s.Kinds has a fault that acts on single messages,
+	// the run needs to see requests anyway. Its other faults may then be aimed at requests too.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
 		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
@@ -112,13 +116,11 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	return s
 }
 
-// scanSpreadDivisor gives Variant.ScanSpread as a fraction of the ttl: a quarter, like the longest
-// Variant.WatchLag.
+// Variant.ScanSpread, unless it is zero, is the ttl divided by scanSpreadDivisor.
 //
-// The simulator never spreads a scan over more time than the scan's request spent on the way to the
-// store. So ScanSpread matters only for a distant or delayed client, and is set far above a usual
-// round trip for its sake. The scan of such a client can then miss a waiter that joins the queue
-// during the scan.
+// That is far more than a usual round trip, so that the scan of a distant or delayed client can
+// miss a waiter that joins the queue meanwhile. Other clients are hardly affected, because the
+// simulator never spreads a scan over more time than its request took to reach the store.
 const scanSpreadDivisor = 4
 
 // drawVariant draws the Variant for the scenario's seed. Each field is drawn from its own stream,
@@ -157,11 +159,11 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 // prologue. It adds to the plan the fault that cuts c0 off during the prologue, if s.Kinds has a
 // suitable kind.
 //
-// A run gets no prologue if it is simulated or has only one client. A run also gets none if
-// Workload.HoldMax is below half a ttl, which is its default on a real server. The user has then
-// asked for short holds, and the prologue has a long one.
+// A run gets no prologue if it is simulated or has only one client.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
+	// On a real server, HoldMax is half a ttl by default. A lower value means that the user wants
+	// short holds, so leave out the prologue, which has a long hold.
 	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
 		return s
 	}
@@ -183,7 +185,7 @@ func (s Scenario) withPrologue() Scenario {
 // duration.
 func cutOffFault(kinds []fault.Effect) (fault.Fault, bool) {
 	always := fault.Trigger{Chance: 1000}
-	// The candidates are in order of preference. Their Target is zero, which means c0.
+	// The candidates are in order of preference. Each leaves Fault.Target zero, and so hits c0.
 	for _, f := range []fault.Fault{
 		{Effect: fault.Partition},
 		{Effect: fault.PartitionRequests},

@@ -33,8 +33,8 @@ type Variant struct {
 	// that the goroutine has read is then out of date when the goroutine uses it. Zero disables
 	// preemption.
 	PreemptEvery int `json:"preempt_every"`
-	// Clients describes the clients by their index. It may be shorter than the number of clients. A
-	// client without an entry is near the store and has no Behavior.
+	// Clients[i] describes client i. The slice may be shorter than the number of clients. A client
+	// without an entry has no added distance from the store, and no Behavior.
 	Clients []Client `json:"clients,omitempty"`
 	// Handshake is the number of round trips that it takes to open a connection.
 	Handshake int `json:"handshake,omitempty"`

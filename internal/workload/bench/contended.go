@@ -1,7 +1,7 @@
 package bench
 
-// This file measures the two cases of Acquire in which clients compete for a lock: HandOff and
-// Burst.
+// This file has the two cases of the benchmark Acquire in which clients compete for a lock: HandOff
+// and Burst.
 
 import (
 	"slices"
@@ -15,8 +15,8 @@ import (
 // interval.
 const maxQueues = 8
 
-// handOffs measures the case HandOff with n clients. It adds samples to t until the window w says
-// to stop.
+// handOffs measures the case HandOff with n clients. It adds samples to t until it has enough of
+// them or its time is up, as set by w.
 func (a *acquirer) handOffs(n int, w window, t *tally) {
 	// Limit the number of locks, so that the waiters' polls keep the server busy for at most half
 	// of the time. The estimate assumes that each of the n clients polls each lock once in
@@ -40,9 +40,9 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	}
 	defer a.each(n, func(i int) { _ = queue[i].Release(a.limit) })
 
-	// next waits until some client has been granted the lock, and returns that client's number, or
-	// -1 if no grant comes in time. It ignores the client given as its argument, which is the
-	// previous holder, or -1 for none.
+	// The function next waits for a grant to any client other than the given one. It returns the
+	// new holder, or -1 if no grant comes in time. Pass the previous holder, or -1 if there is
+	// none.
 	next := func(not int) (i int) {
 		a.Until(a.limit, func() bool {
 			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool {
@@ -87,7 +87,7 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 const burstHold = time.Millisecond
 
 // bursts measures the case Burst with n clients. In a burst, all n clients ask for one free lock at
-// the same moment. bursts repeats this and adds samples to t, until the window w says to stop.
+// the same moment. Bursts are repeated until t has enough samples or the time is up, as set by w.
 func (a *acquirer) bursts(n int, w window, t *tally) {
 	lock := a.NewLock()
 	// Use the lock once, so that the first burst does not include the cost of creating it.

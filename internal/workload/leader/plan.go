@@ -35,18 +35,14 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 		return err
 	}
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
-	// A run that ends early may still get a summary, which then needs this note too.
+	// Add the note even after an error, because an exploration that ends early may get a summary
+	// too.
 	e.noteNoTakeover()
 	return err
 }
 
-// MeasureCrash is the replica.CrashFunc of this workload. It returns a run in which the leader
-// crashes, and adds the time of the takeover to m.
-//
-// If no standby takes over, the standby may not have been ready yet. It may first have to copy the
-// leader's state, for example. Unless the argument strict is true, MeasureCrash then makes a second
-// run, in which the standby has much more time before the crash. If the standby takes over in that
-// run, all probes give it the longer time.
+// MeasureCrash is the replica.CrashFunc of this workload. It plays a run in which the leader
+// crashes, stores the time of the takeover in m, and returns the run.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -54,6 +50,8 @@ func MeasureCrash(
 	if err != nil {
 		return nil, err
 	}
+	// If no standby took over, the standby may not have been ready yet. It may first have to copy
+	// the leader's state, for example. So try again, with much more time before the crash.
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && !strict {
 		later := *m
@@ -63,6 +61,7 @@ func MeasureCrash(
 			return nil, err
 		}
 		if takeover > 0 {
+			// All probes will give the standby the longer time.
 			*m = later
 		}
 	}
@@ -72,8 +71,8 @@ func MeasureCrash(
 	return crash, nil
 }
 
-// crashLeader returns a run with the profile m in which the leader crashes, and the time of the
-// takeover, which is 0 if there was none.
+// crashLeader plays a probe in which the leader crashes, with waits that are timed by the profile
+// m. It returns the run, and the time of the takeover, which is 0 if there was none.
 func crashLeader(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m history.Profile,
 ) (*executor.Result, scenario.Duration, error) {
@@ -97,9 +96,9 @@ func crashLeader(
 }
 
 // measureTakeover returns the time from the victim's last request until another replica made
-// progress. That request is taken to be the victim's last renewal of its lease. If the victim sent no
-// request, the time counts from its crash. The result is 0 if no other replica made progress. The
-// second result is false if the victim had ceased to lead before it was killed.
+// progress, or 0 if none did. That request is taken to be the victim's last renewal of its lease.
+//
+// The result crashed is true only if the victim was killed while it was still the leader.
 func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
 	advances := worklog.Progress(work)
@@ -113,6 +112,7 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 			if e.Phase != history.Info { // the process exited by itself
 				return 0, false
 			}
+			// If the victim sent no request, count from its crash.
 			renewed = cmp.Or(renewed, e.At)
 			crashed = true
 		case !victim && advanced:
@@ -122,8 +122,7 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 	return 0, crashed
 }
 
-// planFaults plans the probes that have a fault, and lists the operations of each step's requests for
-// the summary that the user sees.
+// planFaults plans the probes that have a fault.
 func (e *planner) planFaults() {
 	calm := e.Calm
 	starting, leading, waiting := splitRequests(calm)
@@ -135,14 +134,15 @@ func (e *planner) planFaults() {
 	}
 	e.AddSupported(Probes(work, Params(calm.Scenario).TTL))
 	e.AddSupported(StartProbes(e.startSites(starting), work.Job))
-	// Of the requests between the crash and the takeover, leave out those with which a standby
-	// merely polls.
+	// Plan faults at the requests of a takeover, but not at a standby's polls. An operation counts
+	// as a poll if standbys send it, and the leader did not send it when it started.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
 	e.AddSupported(TakeoverProbes(e.startSites(takeover)))
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.NoteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
+	// List the operations of each step's requests, for the summary that the user sees.
 	for i, requests := range [][]wire.Request{starting, leading, waiting} {
 		call := workload.Call{Step: []string{Starting, Leader, Standby}[i]}
 		for _, q := range requests {
@@ -166,8 +166,8 @@ const (
 	maxRepeats = 2
 )
 
-// startSites is given the requests that a replica sends when it starts or takes over. It chooses the
-// requests at which to inject faults, and returns a trigger for each.
+// startSites chooses the requests at which to inject faults, among those that a replica sends when
+// it starts or takes over. It returns a trigger for each chosen request.
 func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 	seen := map[string]int{}  // the number of requests with each operation so far
 	texts := map[string]int{} // the number of requests with each text so far
@@ -178,8 +178,8 @@ func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 			break
 		}
 		texts[q.Text]++
-		// A system call on a file is probed if its text is new, however often its operation has
-		// occurred. The same few operations, such as open, are used on all files.
+		// The same few system calls, such as open, are used on all files. So maxRepeats does not
+		// apply to a system call whose text, which includes the file's name, is new.
 		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1
 		if q.Answered > 0 && novel {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
@@ -212,12 +212,14 @@ func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 	return requests
 }
 
-// splitRequests sorts the requests of a run without faults. The first two results have the requests
-// of the victim's first process, before and after its first unit of work. The third result has the
-// requests of the other replicas.
+// splitRequests divides the requests of a run without faults into three lists:
+//
+//   - starting: those of the victim before its first unit of work;
+//   - leading: those of the victim from then until its first exit;
+//   - waiting: those of the other replicas.
 func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
-	// The function "first" returns the time of the victim's first event of a kind, or the end of the
-	// run.
+	// The function "first" returns the time of the victim's first event with the given op. If there
+	// is no such event, it returns the end of the run.
 	first := func(op history.Op) time.Duration {
 		i := slices.IndexFunc(calm.History, func(e history.Event) bool { return e.Op == op && e.Client == script.Victim })
 		if i >= 0 {
@@ -241,13 +243,13 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 }
 
 // noteLease tells the user if the checker cannot know when the leader's lease ends, and so cannot
-// find work after that end. It also tells the user if the requests state a lease that differs from
-// --ttl, and so is used instead.
+// find work after that end.
 func (e *planner) noteLease(calm *executor.Result) {
 	const what = "work after the end of the lease"
 	m := e.Profile
 	p := calm.Params
 	declared := e.Subject.Application.TTL
+	// A lease that the requests state overrides --ttl. Say so if the two differ.
 	if m.Deadline && declared > 0 && declared != m.Lease {
 		e.Note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
 	}
@@ -282,9 +284,10 @@ func statesEveryLease(h history.Events) bool {
 	return true
 }
 
-// noteSlowStandby tells the user if the probes give a standby extra time to get ready before the
-// leader is hit, because a crash during that time is then not tested.
+// noteSlowStandby tells the user if the probes give a standby extra time to get ready. A crash of
+// the leader during that time is not tested.
 func (e *planner) noteSlowStandby() {
+	// MeasureCrash raises Work.Ready if the standby took over only when it had more time.
 	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
 		e.Seen = append(e.Seen,
 			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
@@ -295,7 +298,7 @@ func (e *planner) noteSlowStandby() {
 	}
 }
 
-// noteNoTakeover lists the faults under which only the leader ever worked, so that their probes
+// noteNoTakeover tells the user under which faults no standby took over. The probes of those faults
 // could not have shown two replicas at work.
 func (e *planner) noteNoTakeover() {
 	var faults []string

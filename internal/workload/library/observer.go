@@ -25,10 +25,10 @@ func (p *player) challenge(holders ...*executor.Acquisition) {
 	}
 }
 
-// challengeAll lets the observer try each lock that is held, in each mode that must be refused. It
-// does nothing while the observer itself waits for the lock or holds it, because a wrong grant to
-// that acquire shows the same bugs.
+// challengeAll lets the observer try each lock that is held, in each mode that must be refused.
 func (p *player) challengeAll() {
+	// An observer that already waits for the lock, or holds it, need not try. A wrong grant to its
+	// acquire would show the same bugs.
 	if some(open, p.of[observer]) {
 		return
 	}
@@ -51,11 +51,11 @@ func (p *player) challengeAll() {
 	}
 }
 
-// keep tests that the leases of the set exclude the observer, and then releases them. If the
-// library sends renewals, keep first challenges the leases a second time, when they would have
-// expired without renewals.
+// keep tests that the given leases exclude the observer, and then releases them.
 func (p *player) keep(set ...*executor.Acquisition) {
 	p.challenge(set...)
+	// If the library sends renewals, test that they work: challenge again once a lease that was not
+	// renewed would have expired.
 	if p.probe.Profile.RenewEvery > 0 {
 		p.sleep(timing.PastExpiry(p.Period))
 		p.challenge()
@@ -63,7 +63,8 @@ func (p *player) keep(set ...*executor.Acquisition) {
 	p.release(set...)
 }
 
-// takeTurn lets a client acquire the first lock, hold it against the observer, and release it.
+// takeTurn lets a client acquire the first lock. The observer challenges the lease, and the client
+// then releases it.
 func (p *player) takeTurn(client int, o subject.Options) *executor.Acquisition {
 	a := p.start(client, o)
 	p.awaitGrant(a)

@@ -1,9 +1,13 @@
 package library
 
-// This file plans the scripts without faults, and the probes with one fault. A site is a script
-// whose last call is a step at which faults are injected. Each site is first run without a fault,
-// to see which requests the victim sends in that step. Every fault is then planned at the start of
-// the step and at each of those requests, which are called the points of the step.
+// This file plans the scripts without faults, and the probes with one fault. It uses three terms:
+//
+//   - A site is a script whose last call is a step at which faults are injected. Each site is first
+//     run without a fault, to see which requests the victim sends in that step.
+//   - A point is a place in that step at which faults are planned: the start of the step, or one of
+//     the victim's requests.
+//   - A file call is a system call on a file. For a lock that lives in files, file calls take the
+//     place of requests.
 
 import (
 	"cmp"
@@ -49,8 +53,8 @@ func (e *planner) planScripts() (sites []string) {
 		sites = append(sites, s.String())
 		generated = append(generated, s)
 	}
-	// The user may name a script that is longer than the generated ones, for example to repeat a
-	// finding of an earlier exploration with a budget.
+	// The user may name a script that is longer than the generated ones. An earlier exploration may
+	// have found a bug in such a script, if it had spare time to try longer scripts.
 	for _, name := range e.Only {
 		if s, err := script.Parse(name); err == nil && s.Legal(e.abilities()) {
 			generated = append(generated, s)
@@ -68,19 +72,22 @@ func (e *planner) planScripts() (sites []string) {
 	return sites
 }
 
-// planFirstProbes measures the lock, runs the sites without faults, and plans all probes other than
-// follow-ups. It returns the requests of an acquire of a free lock, which checkProxied needs. The
-// result is nil if those requests vary between runs or are file calls.
+// planFirstProbes measures the lock, runs the sites without faults, and plans the probes with at
+// most one fault. Probes with a continuation or a second fault are planned later.
+//
+// It returns the requests of an acquire of a free lock, for checkProxied. It returns nil instead if
+// those requests vary between runs, or if they are file calls.
 func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
-	if e.Placement == executor.Shared { // such probes cost little, because they start no process
+	// Probes that share processes cost little to start, so let many start at once.
+	if e.Placement == executor.Shared {
 		e.RampUp()
 	}
 	sites := e.planScripts()
-	// If only scripts without faults are selected, no fault needs the requests of the sites. Keep
-	// just the first site, an acquire of a free lock, because checkProxied needs its requests.
+	// If the user has selected only scripts without faults, the sites need not run. Keep just the
+	// first site, an acquire of a free lock, because checkProxied needs its requests.
 	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.Find(name) == nil }) {
 		sites = sites[:1]
 	}
@@ -100,14 +107,14 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.Select(e.lookUp); err != nil {
 		return nil, err
 	}
-	// If the lock of a crashed holder was never freed, the other probes do not wait for an expiry,
-	// and may all pass. So the probe that reports the missing expiry must run, even if the user has
-	// not selected it.
+	// If measuring showed that a crashed holder's lock is never freed, only the probe
+	// script.Crashed reports that. The other probes do not wait for an expiry, and may all pass. So
+	// run that probe even if the user has not selected it.
 	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
 		x.SetOptional(false)
 	}
-	// If two subjects are tested together, only the contender runs the second, and many probes do
-	// not use the contender. So one probe in which the two subjects compete must run, even if the
+	// If two subjects are tested together, only the contender runs the other subject. Many probes
+	// do not use the contender. So run one probe in which the two subjects compete, even if the
 	// user has not selected it.
 	if x := e.Find("B.acquire+A.try"); x != nil && e.Scenario.OtherSubject != "" {
 		x.SetOptional(false)
@@ -116,8 +123,9 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	return acquire, nil
 }
 
-// sampleWithoutStalls is like sample, but repeats a script if the host stalled in all of its runs,
-// because such runs may lack requests. It returns the runs of the last attempt at each script.
+// sampleWithoutStalls runs the scripts without a fault, as e.sample does. It repeats a script if
+// the host stalled in all of that script's runs, because such runs may lack requests. It returns
+// the runs of the last attempt at each script.
 func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (runs []*executor.Result, err error) {
 	for retry := 0; retry < workload.Attempts && len(scripts) > 0; retry++ {
 		again, err := e.sample(ctx, retry, scripts...)
@@ -134,24 +142,25 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 	return runs, nil
 }
 
-// adoptSamples counts samples as runs of their probes. The argument final has the samples of the
-// sites. Those were made with the finished profile, so their probes need not run again.
-//
-// The other samples may have been timed by an incomplete profile, so their probes still run. But
-// every sample is checked again with the finished profile. A sample that shows a violation is
-// always adopted, because a later run might not show the violation again.
+// adoptSamples counts some of e.samples as runs of their probes, so that those probes need not run
+// again. The slice final has the samples that were made with the finished profile.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
 		x := e.Find(r.Scenario.Probe.Script)
 		if x == nil || x.Is(executor.ProbeViolation) {
 			continue
 		}
+		// Check the sample again, because the profile may have been incomplete when the sample ran.
 		r.Params.Profile = new(e.Profile)
 		workload.Judge(ctx, r)
 		isFinal := slices.Contains(final, r)
+		// Adopt a final sample if its probe still needs a run. Adopt any sample that shows a
+		// violation, because a later run might not show the violation again.
 		if r.Outcome.Status == executor.ProbeViolation || isFinal && !x.Decided() {
 			e.Adopt(r)
 		}
+		// An earlier sample may have had the wrong timing. So its probe runs again, even if a
+		// sample was adopted.
 		if !isFinal && x.Ran() && !x.Optional() {
 			e.Repeat(x)
 		}
@@ -159,8 +168,8 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 }
 
 // noteUnreached records that the named script ended before it reached the given step, although
-// there was no fault. The step is then not tested, and the exploration is incomplete. It does
-// nothing if Only leaves the step out anyway.
+// there was no fault. The step is then not tested, and the exploration is incomplete. Nothing is
+// recorded if the user's selection (e.Only) leaves the step out anyway.
 func (e *planner) noteUnreached(name, step string) {
 	prefix := step + "/"
 	selects := func(only string) bool { return strings.HasPrefix(prefix, only) || strings.HasPrefix(only, prefix) }
@@ -202,8 +211,8 @@ func (e *planner) noteUnnamedRequests(runs []*executor.Result) {
 }
 
 // planStep plans the probes of the named site, given the site's runs without faults. It returns the
-// points of the site's step. The second result is false if the runs sent further requests in that
-// step, which are not probed.
+// requests that are points of the site's step. The result complete is false if no run reached the
+// step. It is also false if the step has requests that vary between runs or are repeated polls.
 func (e *planner) planStep(name string, runs []*executor.Result) (points []request, complete bool) {
 	step := script.Probe{Script: name}.FindStep()
 	call := workload.Call{Step: step.Name, Site: step}
@@ -227,23 +236,26 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	for _, q := range points {
 		call.Ops = append(call.Ops, q.Op)
 	}
-	// A request is known, and not probed again, if an earlier site has the same step with the same
-	// requests. If onlyNew is true, a request is also known if an earlier site sends the same
-	// operation in the same kind of call.
+	// Some steps mostly send requests that earlier sites have covered. In such a step, probe only
+	// the operations that are new for its kind of call.
 	onlyNew := step.Secondary || !first && step.Repeats
 	if e.Profile.Files && step.Name == script.StepAcquire {
-		// An operation says little about a file call. A takeover may remove a stale file with the same
-		// operation with which every acquire removes a temporary one.
+		// A file call with a known operation may still be new. For example, every acquire may
+		// remove a temporary file, whereas only a takeover removes a stale lock file.
 		onlyNew = false
 	}
 	before := e.Coverage.Requests
 	for i, at := range points {
+		// A point is known if an earlier site covers it. Normally that site must have this step
+		// with the same operations. If onlyNew is set, it is enough that the site sends the point's
+		// operation in the same kind of call.
 		known := slices.ContainsFunc(e.Calls, func(c workload.Call) bool {
 			sameOps := slices.Equal(c.Ops, call.Ops) || at.File && sameFileCalls(c.Ops, call.Ops)
 			sameStep := c.Site.Name == step.Name && sameOps
 			hasRequest := c.Site.Call == step.Call && slices.Contains(c.Ops, at.Op)
 			return sameStep || onlyNew && hasRequest
 		})
+		// Even a known step may get a few probes at its first request; see inEveryHold.
 		if !known || i == 0 {
 			e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step, Index: i + 1}}, at, known)
 		}
@@ -260,9 +272,9 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	return points, complete
 }
 
-// A request is a point of a step. It has a request of the victim, and the position of that request
-// among those with the same operation in the step, counted from 1. The zero request stands for the
-// start of the step.
+// The type request describes a point of a step. The zero value stands for the start of the step.
+// Any other value stands for a request of the victim: in the step, it is the nth request with its
+// operation, counted from 1.
 type request struct {
 	wire.Request
 	nth int
@@ -272,21 +284,23 @@ type request struct {
 func (q request) trigger() fault.Trigger { return fault.Trigger{Op: q.Op, Nth: q.nth} }
 
 // planPoint plans a probe for each fault and reaction at p.Point, where the victim sends the
-// request q. The argument known is true if an earlier site has the same point. Probes are then
-// planned only if the step is a hold, and only for the faults that inEveryHold accepts.
+// request q. The flag known says that an earlier site covers the point.
 func (e *planner) planPoint(p script.Probe, q request, known bool) {
 	step := p.FindStep()
 	for p.Fault, p.Reaction = range e.faultsAt(step, q) {
+		// A known point is probed again only in a hold, and only with a few faults.
 		if !known || step.Holds() && inEveryHold(p) {
 			e.Add(p)
 		}
 	}
 }
 
-// inEveryHold reports whether the fault of p is injected even in a hold whose requests are known
-// from an earlier site. A few faults are repeated in every hold, because there are several ways to
-// get a lease, such as a try and a wait. A library may start its renewals and its loss signal
-// separately for each way, and may forget to start them for one way.
+// inEveryHold reports whether the fault of p is injected in every hold, even in one that an earlier
+// site covers.
+//
+// The holds differ in how the lease was acquired, such as by a try or by waiting. A library may
+// have separate code for each way, and forget to start its renewals or its loss signal in one of
+// them.
 func inEveryHold(p script.Probe) bool {
 	if p.Fault.AtRequest() {
 		return p.Fault.Effect == fault.ResetRequest
@@ -295,8 +309,7 @@ func inEveryHold(p script.Probe) bool {
 }
 
 // faultsAt is like step.Faults, without the faults that cannot fire at q or would add nothing
-// there. If q is in an unknown protocol, no reply to it can be forged, so the faults that need a
-// forged reply are recorded as unsupported.
+// there.
 func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {
 	return func(yield func(fault.Fault, script.Reaction) bool) {
 		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
@@ -310,6 +323,8 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 			if q.File && isPassive(q.Op) && !hitsPassiveCalls(f.Effect) {
 				continue
 			}
+			// Some faults replace the store's reply by an error, which cannot be forged in an
+			// unknown protocol.
 			if faulttable.Describe(f.Effect).Answers && q.Opaque {
 				e.Unsupported[string(f.Effect)] = "the protocol is unknown"
 			}
@@ -320,14 +335,16 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 	}
 }
 
-// points returns the requests that a step has in both the first and the last of the runs. The
-// second result reports whether those two runs have no other requests in the step. If they have
-// none in common, points returns the requests of one run, unless the step is Secondary. The probes
-// at those requests are then either played or listed as not reached, and are not silently dropped.
+// points returns the requests at which to probe a step. Normally these are the requests that the
+// step has in both the first and the last of the runs. The result complete is false if the step has
+// requests that vary between those runs or are repeated polls.
 func (e *planner) points(step script.Step, runs []*executor.Result) (points []request, complete bool) {
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points = commonPoints(step, first, last)
 	complete = len(points) == len(first) && len(points) == len(last)
+	// If the two runs have no request in common, use the requests of one run. Their probes are then
+	// played or listed as not reached, instead of being dropped silently. A Secondary step can do
+	// without this, because it mostly sends the same requests as other steps.
 	for _, sample := range [][]wire.Request{first, last} {
 		if len(points) == 0 && !step.Secondary {
 			points = commonPoints(step, sample, sample)
@@ -357,8 +374,9 @@ const (
 	maxOpaqueRepeats = 4
 )
 
-// commonPoints returns the requests that two samples of a step have in common. In a step that polls
-// or renews, it leaves out the requests that only repeat an earlier one.
+// commonPoints is given the requests of one step in two runs, and returns the requests that both
+// runs have. In a step that polls or renews, it leaves out the requests that only repeat an earlier
+// one.
 func commonPoints(step script.Step, first, last []wire.Request) (points []request) {
 	seen := map[string]int{}   // the number of requests with each operation so far
 	texts := map[string]bool{} // the texts of the points so far

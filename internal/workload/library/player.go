@@ -37,21 +37,23 @@ type player struct {
 	began time.Duration
 
 	acquires
-	// fault is the current fault. It points to the field first, and to the field second once the
-	// reaction to the second fault begins.
+	// The current fault. It is &p.first until the reaction to the second fault begins, and then
+	// &p.second.
 	fault *injection
 	// first and second are the probe's faults. If the probe has fewer than two, the Effect of each
 	// missing fault is empty.
 	first, second injection
 	stage         stage
-	// inFaultStep is set during the step at which faults are aimed. It is also set in a run without
-	// a fault, because that run must send the same requests as the runs with one.
+	// inFaultStep is set during the step at which faults are aimed, where a release leaves out its
+	// usual query of the lease. It is set in a run without a fault too, because that run must send
+	// the same requests as the runs with a fault.
 	inFaultStep bool
 	// crashed is set once the victim has crashed.
 	crashed bool
 	// cold is set from a crash of the victim until its new process is warmed up.
 	cold bool
-	// wasBusy is set once whileBusy has delayed a request of the victim.
+	// wasBusy is set once the method whileBusy has delayed a request of the victim, to keep one of
+	// the victim's connections occupied.
 	wasBusy bool
 
 	// steps has the steps that have begun so far, in order.
@@ -75,14 +77,15 @@ type acquires struct {
 	ofRoles []*executor.Acquisition
 	// of[role] has the acquires of that role.
 	of [script.Roles][]*executor.Acquisition
-	// holders has the latest acquire of each thread that a sequence can name, such as A or B, or
-	// nil.
+	// holders has the latest acquire of each thread that a sequence can name, such as A or B. An
+	// element is nil until its thread begins an acquire.
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
-	// grants is how many acquires had been granted when queryLeases last queried the leases.
+	// The number of grants so far, as last counted by queryLeases, which asks holders whether their
+	// leases are still valid.
 	grants int
-	// nextQuery is the Driver's time at which the next regular query is due.
+	// nextQuery is the Driver's time at which queryLeases next asks, even if there is no new grant.
 	nextQuery time.Duration
 }
 
@@ -115,9 +118,9 @@ type stage int
 const (
 	// inScript means that the script is being played. The player halts when the first fault fires.
 	inScript stage = iota
-	// arming lasts from the start of the step at which faults are aimed until the player next waits.
-	// The player does not halt in this stage, so the step makes its call even if the fault has fired
-	// at once.
+	// The stage arming lasts from the start of the step at which faults are aimed until the player
+	// next waits. A fault does not halt the player in this stage. So the step makes its call even
+	// if the fault fires as soon as it is armed.
 	arming
 	// notReached means that the step at which the fault was aimed has ended, and the fault has not
 	// fired.
@@ -183,8 +186,8 @@ func (p *player) step(name string, body func()) {
 // two holds.
 const instant = time.Millisecond
 
-// brief returns the limit of a wait for something that may never come, such as the next request of
-// a waiter that does not poll. The limit leaves most of a lease for the calls that follow.
+// brief returns how long to wait for something that may never come, such as the next request of a
+// waiter that does not poll. It is a small part of p.Lease, so that a lease outlasts the wait.
 func (p *player) brief() time.Duration { return timing.BriefWait(p.Lease) }
 
 // overstay returns a time that clearly outlasts a lease that is not renewed.

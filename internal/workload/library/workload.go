@@ -32,13 +32,14 @@ func (Workload) Kind() history.Kind { return history.KindLibrary }
 // Takes reports whether the subject's lock can be called directly, in Go or through an adapter.
 func (Workload) Takes(subject subjects.Subject) bool { return subject.Application == nil }
 
-// NewPlayer returns a player whose probes share a server, and reuse processes where they can.
+// NewPlayer returns a workload.Player whose probes share a server, and reuse processes where they
+// can.
 func (Workload) NewPlayer(s workload.Setting) workload.Player {
 	l := labs{subject: s.Subject, lab: &executor.Lab{Backends: s.Backends}}
 	kind, _ := backend.Find(s.Backends, s.Backend) // if the backend is unknown, the first probe says so
-	// If the server can be restarted, Lockproof starts it itself, and the user has not supplied it.
-	// A second Lab then starts a second server, which probes can disturb without affecting the
-	// others.
+	// Give the probes that disturb their server a second server, so that they do not affect other
+	// probes. That is possible only if Lockproof starts the server itself, which is so for every
+	// server that can be restarted.
 	if kind.Restarts != nil && kind.Restarts() {
 		l.serverLab = &executor.Lab{Backends: s.Backends}
 	}
@@ -89,7 +90,8 @@ func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 	if at == executor.Shared || l.subject.Program == nil {
 		return workload.MaxWorkers
 	}
-	// The longer the lease, the more of its time a probe spends waiting.
+	// With a longer lease, a probe spends more of its time waiting, so more probes can share a CPU.
+	// The time of a takeover stands for the length of the lease.
 	leaseSeconds := int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
 	byCPU := workload.WorkersPerCPU * runtime.GOMAXPROCS(0) * leaseSeconds
 	byMemory := int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles)))
@@ -98,8 +100,8 @@ func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 
 func (labs) Isolated() bool { return false }
 
-// StopIdle leaves serverLab alone, because a Lab stops its idle clients after each probe that
-// disturbs its server.
+// StopIdle stops the idle clients of l.lab. l.serverLab has none, because a Lab stops its idle
+// clients after each probe that disturbs its server.
 func (l labs) StopIdle() { l.lab.StopIdle() }
 
 func (l labs) Close() error {
@@ -110,7 +112,7 @@ func (l labs) Close() error {
 }
 
 // trySharing returns nil if the clients of different probes can share the processes of an adapter.
-// For that, each client must still use its own proxy after the next client in its process has
+// They can if each client keeps using its own proxy after another client in the same process has
 // connected. An adapter that keeps its connection in a global variable fails this test.
 //
 // The error wraps executor.ErrSetup only if the first set of clients fails to start. Any later
@@ -142,9 +144,9 @@ func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
 
 func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store }
 
-// needsOwn reports whether the fault of p needs a process or the server to itself. A wrong clock and
-// a pause hit a whole process, and Play starts new processes for the reaction script.Long.
+// needsOwn reports whether p cannot share its processes or its server with other probes.
 func needsOwn(p script.Probe) bool {
 	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
+	// Play starts new processes for the reaction script.Long.
 	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
 }

@@ -19,15 +19,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// APIContract is the name of the property that the subject's calls do what its API documents. The
-// subject checks the property itself, in the simulator, and reports its checks through
-// [subjects.Oracle]. A subject that does not use the oracle does not have the property. Unlike the
-// other properties, this one cannot be checked again from a saved history.
+// APIContract names a property: each call of the subject does what the subject's API documents.
+//
+// The subject checks this property itself, in the simulator, and reports its checks through
+// [subjects.Oracle]. For a subject that does not use the oracle, the verdict omits the property.
+// Unlike the other properties, this one cannot be checked again from a saved history.
 const APIContract = "api-contract"
 
-// check sets the fields Verdict and Coverage of r, which is a run of the given subject. If the
-// subject promises a property that this run could not check, the property gets the verdict "not
-// applicable", with the reason from r.Unchecked.
+// check sets the fields Verdict and Coverage of r, which is a run of the given subject.
 func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	r.Verdict = linearizability.Check(ctx, r.Params, r.History)
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)
@@ -44,6 +43,7 @@ func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	if subject.UsesOracle {
 		addAPIContract(r)
 	}
+	// A property that this run could not check gets the verdict "not applicable", with the reason.
 	for _, p := range r.Verdict.Properties {
 		if why := r.Unchecked[p.Name]; why != "" {
 			override(r, p.Name, verdict.NotApplicable, "cannot be checked: "+why)
@@ -80,9 +80,9 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)
-		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Lines with a
-		// space are skipped: goroutine headers and file positions, but also calls with several
-		// arguments.
+		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Skip lines
+		// with a space, to leave out goroutine headers and file positions. That also skips a call
+		// with several arguments, so the result may be an outer function.
 		name, _, call := strings.Cut(line, "(")
 		if call && strings.Contains(name, "/") && !strings.Contains(line, " ") {
 			return "in " + line[:strings.LastIndex(line, "(")]

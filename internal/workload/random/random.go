@@ -36,10 +36,9 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		// The call of Seeded below compares s with what the seed gives, so s must include the
-		// variant that the run has drawn. A live run has no variant, and keeps the original s. The
-		// scenario in a live result would not match the seed, because its faults may have been
-		// delayed.
+		// s.Seeded, below, compares s with what the seed gives, so s needs the variant that the run
+		// has drawn. A live run keeps the original s, because the faults in r.Scenario may have
+		// been delayed, and would then not match the seed.
 		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
@@ -53,9 +52,9 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 // Requests. A simulated run does not log requests by default, because that is slow. So Explain
 // simulates r's scenario again with logging.
 //
-// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly. A run
-// cannot be repeated if it was live, got stuck or was interrupted, or if the second simulation has
-// a different trace hash.
+// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly. That is
+// so for a run that was live, got stuck or was interrupted. Explain also returns r if the second
+// simulation fails or has a different trace hash.
 func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) *executor.Result {
 	repeatable := scenario.Simulated(r.Scenario.Backend) && r.Stuck == "" && !r.Interrupted
 	if !repeatable || r.Violated() == nil {
@@ -187,22 +186,21 @@ func (p *player) play(d *executor.Driver) error {
 	return nil
 }
 
-// explain adds to the checked result r what the history alone does not show. It notes whether c0
-// failed to get the lock for the prologue's long hold, and whether the lock bypassed its proxies.
-// If r has a violation, it adds the cause and the requests that led to the violation.
+// explain adds to the checked result r what the history alone does not show. If r has a violation,
+// that includes the cause and the requests that led to the violation.
 func (p *player) explain(r *executor.Result) {
 	if p.missed && r.Verdict.Verdict == verdict.OK {
 		override(r, verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
-	// Bypassing the proxies matters only if the plan has a fault that a proxy injects. There are
-	// two signs of a bypass: c0 was granted its long hold without sending anything through its
-	// proxy, or there were grants although no client ever used its proxy.
+	// A lock that bypasses its proxies escapes only the faults that a proxy injects.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
 		group := faulttable.Describe(f.Effect).Group
 		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide
 	})
 	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
+		// There are two signs of a bypass. Either c0 got its long hold without using its proxy, or
+		// there were grants although no client ever used its proxy.
 		r.Bypassed = r.Coverage.Grants > 0 && (p.bypassed || slices.Max(sent) == 0)
 	}
 	r.Cause = cause(r, p.facts.Writes)
@@ -215,9 +213,8 @@ func (p *player) explain(r *executor.Result) {
 const maxLeadingRequests = 5000
 
 // requestsLeadingTo returns the last requests that were sent up to the time of r's violation, or
-// nil if r has no violation. It leaves out requests that only maintain a connection. It passes the
-// text and the reply of each remaining request through the function redact, which removes
-// credentials. It modifies r.Requests in place.
+// nil if r has no violation. It leaves out requests that only maintain a connection, and masks
+// credentials with the given function. It overwrites the elements of r.Requests.
 func requestsLeadingTo(r *executor.Result, redact func(string) string) []wire.Request {
 	p := r.Violated()
 	if p == nil {

@@ -32,8 +32,8 @@ import (
 // Hooks are the parts of a probe that depend on the kind of application. A workload supplies them to
 // [Group.Play]. The fields are required unless they are said to be optional.
 type Hooks struct {
-	// Classifier decides which requests are the lock's. The time of a replica's last such request is
-	// its State.Asked, and the probe's result keeps the lock's requests.
+	// Classifier decides which requests are the lock's. Those requests update State.Asked, and are
+	// kept in the probe's result.
 	Classifier *Classifier
 	// ClassOf returns the class of a request. The proxies call it, because a fault may be aimed at
 	// the requests of one class.
@@ -43,9 +43,9 @@ type Hooks struct {
 	Script func()
 
 	// Line is called for each line that a process of r prints, on a goroutine of that process. It
-	// returns the operation under which the line is to be recorded, history.OpWork or
-	// history.OpOutput. Its second result is false if the line must not be recorded, because the hook
-	// has already recorded what the line means.
+	// returns the op with which to record the line, history.OpWork or history.OpOutput. If the hook
+	// has itself recorded what the line means, it returns false, and the line is not recorded
+	// again.
 	Line func(r *Replica, line string) (op history.Op, record bool)
 	// Request is called on the script's goroutine for each request whose outcome is known, except
 	// those that only maintain a connection. It records what the request means. If it returns false,
@@ -63,15 +63,15 @@ type Hooks struct {
 	// Complete is optional. It is called after the script, while the result still has all requests.
 	// It may change the history and the probe's profile. If it returns an error, so does Play.
 	Complete func(*executor.Result) error
-	// Assess is called with the finished result, unless a replica started too slowly or the fault did
-	// not fire. If the probe did not test what it was meant to, Assess says so in the result's status
-	// or history. It looks for reasons that only the workload knows.
+	// Assess looks for reasons, known only to the workload, why the probe did not test what it was
+	// meant to. It records any such reason in the result's status or history. Assess is not called
+	// if a replica started too slowly or the fault did not fire.
 	Assess func(*executor.Result)
 }
 
 // Play runs the group's probe on a new server, and returns the result, which the caller must still
-// pass to the checker. Play first waits until l admits the probe. Play's errors are those of
-// executor.Lab.Run, and include set-up errors. A group can be played only once.
+// pass to the checker. Play first waits until the Limiter lets another probe start. Play's errors
+// are those of executor.Lab.Run, and include set-up errors. A group can be played only once.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire. Otherwise
 // hooks.Assess decides the status.
@@ -115,9 +115,11 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	return r, nil
 }
 
-// NewGroup returns the group for the probe of s. The group has no replicas and no driver until it is
-// played. params is the workload's function for the checker's parameters; see [Params]. NewGroup
-// returns a set-up error if the backend is simulated.
+// NewGroup returns the group for the probe of s, or a set-up error if the backend is simulated. The
+// group has no replicas and no driver until it is played.
+//
+// The workload supplies the function params, which returns the checker's parameters for a scenario;
+// see [Params].
 func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenario.Scenario) history.Params) (*Group, error) {
 	if scenario.Simulated(s.Backend) {
 		return nil, setupError("an application needs a real server; select one with --backend")
@@ -190,8 +192,8 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	// Set-up errors show the output of g.command. Prefer a process that has exited to one that is
-	// still running, because a process that has just started may not have printed its error yet.
+	// A set-up error shows the output of the process in g.command. So p replaces an earlier process
+	// there only after p has exited. Until then, p may not have printed its error.
 	g.command.CompareAndSwap(nil, p)
 	g.throttle(p)
 	g.command.Store(p)
@@ -216,7 +218,8 @@ func (g *Group) record() (*executor.Result, error) {
 	c := g.hooks.Classifier
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
-	// Replace the executor's parameters by the application's, but keep what was observed in this run.
+	// Use the workload's parameters for the checker instead of the executor's. Keep only the end
+	// and the stalls, which the executor has observed in this run.
 	p := g.paramsOf(r.Scenario)
 	p.End = r.Params.End
 	p.Stalls = r.Params.Stalls
@@ -242,12 +245,12 @@ func (g *Group) record() (*executor.Result, error) {
 }
 
 // Params returns the parameters with which the history of the probe s.Probe is checked, except for
-// those that only the run itself can give, such as its end and its stalls. Each workload builds its
-// own Params on this function, and passes its own kind.
+// those that only the run itself can give, such as its end and its stalls. Each workload wraps this
+// function, and passes its own kind of run.
 //
-// The TTL is the lease that the program's requests state, or else the lease that the user declared
-// with --ttl. If neither is known, the contract declares no lease, and the TTL serves only to scale
-// the probe's waits and time limits. It is then ttl, the workload's substitute for the lease.
+// The result's TTL is the length of the lease, as the application's requests state it, or else as
+// the user declared it with --ttl. If neither is known, the contract declares no lease. The TTL is
+// then the argument ttl, and serves only to scale the probe's waits and time limits.
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}

@@ -32,8 +32,8 @@ type journal struct {
 	// hooks are the parts of the probe that the workload supplies.
 	hooks Hooks
 
-	// mu guards the calls of the functions advances and hooks.Event, and the state of each replica;
-	// see Group.Lock.
+	// mu guards Replica.state in every replica. It is also held during each call of
+	// journal.advances and hooks.Event. See Group.Lock.
 	mu sync.Mutex
 	// The function "advances" reports whether an event shows the application making progress; see
 	// worklog.Progress. It remembers earlier events, so it must be called for each event in turn.
@@ -56,14 +56,14 @@ type State struct {
 	Started time.Duration
 	// Asked is when the replica last sent one of the lock's requests.
 	Asked time.Duration
-	// Progress is when the replica last did a unit of work or began a task. The successful exit of a
-	// job that has nothing left to do counts too.
+	// Progress is when the replica last did a unit of work or began a task. If a job has finished
+	// its work, its successful exits count too; see worklog.Progress.
 	Progress time.Duration
 }
 
-// A Replica supervises one copy of the application, much as systemd would. After a call of Start the
-// application is "wanted", and the replica starts a new process whenever the previous process has
-// exited. It implements world.Client.
+// A Replica supervises one copy of the application, much as systemd would. After a call of Start
+// the application is "wanted", and the replica starts a new process whenever the previous process
+// has exited. Replica implements world.Client.
 type Replica struct {
 	*journal
 	state   State         // guarded by journal.mu
@@ -176,9 +176,9 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	return nil
 }
 
-// launch starts a process, and has each line that the process prints added to the history. The lines
-// are also passed to said.add. If the application is no longer wanted, launch returns neither a
-// process nor an error.
+// launch starts a process. Each line that the process prints is added to the history and to the
+// given lastWords. If the application is no longer wanted, launch returns neither a process nor an
+// error.
 func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -262,11 +262,12 @@ func (r *Replica) Note(e history.Event) {
 	r.d.Notify()
 }
 
-// Status returns a copy of r.state. If there is no server, the application may take its lock without
-// any visible request. The replica then counts as having asked for the lock when its process started.
+// Status returns a copy of r.state.
 func (r *Replica) Status() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// Without a server, the application may take its lock without any visible request. So count the
+	// start of a process as asking for the lock.
 	if !r.d.HasServer() {
 		r.state.Asked = max(r.state.Asked, r.state.Started)
 	}
@@ -306,9 +307,9 @@ func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", executor.ErrSetup, fmt.Sprintf(format, args...))
 }
 
-// lastOutput returns the last lines that p has printed, under a heading, for the end of an error
-// message. The first argument is the word for p in the heading, such as "program". The result is ""
-// if p is nil or has printed nothing.
+// lastOutput returns the last lines that p has printed, for the end of an error message. They have
+// a heading such as "last output of the program", whose last word the caller supplies. The result
+// is "" if p is nil or has printed nothing.
 func lastOutput(whose string, p *live.Process) string {
 	const shown = 8
 	if p == nil || p.Output() == "" {

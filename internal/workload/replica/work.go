@@ -2,12 +2,14 @@ package replica
 
 // This file sorts the requests of replicas into work, the lock's requests, and the rest.
 //
-// A request is an attempt at work if it matches the user's pattern. It is a unit of work only if the
-// store did not refuse it, so that an application which fences its writes is not blamed for a write
-// that had no effect. Some replies are ambiguous (wire.Ambiguous): a Redis script may return 0 to
-// refuse a write, or as its ordinary result. The first run decides this for each kind of request.
-// Nothing keeps the first replica from working in that run, so the replies that it gets are taken to
-// be ordinary results.
+// A request is an attempt at work if it matches the user's pattern. It is a unit of work only if
+// the store did not refuse it. An application that fences its writes is thus not blamed for a write
+// that had no effect.
+//
+// Some replies are ambiguous (wire.Ambiguous). For example, a Redis script may return 0 to refuse a
+// write, or as its ordinary result. The first run shows which meaning applies to each kind of
+// request. Nothing keeps the first replica (replica 0) from working in that run, so the replies
+// that it gets are taken to be ordinary results.
 
 import (
 	"maps"
@@ -50,24 +52,22 @@ type Classifier struct {
 	// pattern is the user's pattern of work. It is nil if the default definition of work on
 	// Kubernetes applies.
 	pattern *regexp.Regexp
-	// request is the part of the user's pattern before the Arrow. It can be matched before a request
-	// has its reply. It is the whole pattern if there is no arrow, or if that part is invalid or
-	// matches everything.
+	// The part of the user's pattern before the Arrow, which can be matched before a request has
+	// its reply. If the pattern has no usable part of that kind, this is the whole pattern.
 	request *regexp.Regexp
-	// The set ordinary has the kinds of requests (see kindOf) for which an ambiguous reply is an
-	// ordinary result and not a refusal. The first replica got such a reply to each of these kinds in
-	// the first run.
+	// The kinds of requests (see kindOf) for which an ambiguous reply is an ordinary result and not
+	// a refusal.
 	ordinary map[string]bool
-	// The flag "learns" is set in the first run, and makes IsWork fill in the set ordinary.
+	// Whether this is the first run, in which IsWork fills in c.ordinary.
 	learns bool
-	// The set "applied" has the kinds of requests for which the first replica has had a clear
-	// success. It is used only while the classifier learns.
+	// The kinds of requests for which the first replica has had a reply that is clearly a success.
+	// Only the method learn uses this set.
 	applied map[string]bool
 }
 
 // NewClassifier returns a classifier for the user's pattern of work, which is "" for the default on
-// Kubernetes. The argument "measured" is the field Work of the application's profile. If that field
-// is zero, this is the first run, and the classifier learns which ambiguous replies are ordinary.
+// Kubernetes. Pass it the field Work of the application's profile. A zero Work means that this is
+// the first run, in which the classifier learns which ambiguous replies are ordinary.
 func NewClassifier(pattern string, measured history.Work, secrets *redact.Redactor) (c *Classifier, err error) {
 	c = &Classifier{
 		secrets:  secrets,
@@ -147,15 +147,14 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 }
 
 // learn updates c.ordinary with the outcome of one of the first replica's requests in the first run.
-// An ambiguous reply makes the kind ordinary. The first clear success of the kind removes the kind
-// from c.ordinary again. The ambiguous replies before that success were probably refusals, because
-// the replica did not have the lock yet. An ambiguous reply after that success makes the kind
-// ordinary for good.
 func (c *Classifier) learn(kind string, outcome wire.Outcome) {
 	switch {
 	case outcome == wire.Ambiguous:
+		// Take the reply for an ordinary result of this kind of request.
 		c.ordinary[kind] = true
 	case !c.applied[kind]:
+		// This is the first clear success of the kind. Any ambiguous replies before it were
+		// probably refusals, because the replica did not have the lock yet.
 		c.applied[kind] = true
 		delete(c.ordinary, kind)
 	}
@@ -177,16 +176,14 @@ var varying = regexp.MustCompile(`\S*\d\S*`)
 // WithoutNumbers returns text with # in the place of each word that contains a digit.
 func WithoutNumbers(text string) string { return varying.ReplaceAllString(text, "#") }
 
-// kindOf returns the kind of a request, which is the same for all its repetitions. The kind is the
-// operation and the word that follows it, as in "UPDATE results", where a word with a digit becomes
-// #. An operation that already has several words, such as "update pods", is a kind by itself.
-//
-// The operation of a Redis script is the command and the script's hash, as in "EVALSHA e0e1", and so
-// has several words. In it, EVALSHA is replaced by EVAL, because a client may run the same script
-// with either command.
+// kindOf returns the kind of a request, which is the same for all its repetitions. Normally the
+// kind is the operation and the word that follows it, as in "UPDATE results". If that word has a
+// digit, it becomes #.
 func kindOf(q wire.Request) string {
 	words := strings.Fields(q.Text)
 	if strings.Contains(q.Op, " ") || len(words) < 2 {
+		// The operation alone is the kind, as in "update pods", or "EVALSHA e0e1" for a Redis
+		// script. A client may run the same script with EVAL or EVALSHA, so treat both as EVAL.
 		return strings.Replace(q.Op, "EVALSHA", "EVAL", 1)
 	}
 	return q.Op + " " + WithoutNumbers(words[1])
@@ -198,9 +195,10 @@ func (c *Classifier) IsLockRequest(q wire.Request) bool {
 	return !q.Background && !c.Attempts(q) && c.NamesLock(q)
 }
 
-// NamesLock reports whether q matches c.ofLock, even if q is work. If the lock's name contains a
-// secret, the pattern has a mask in its place, so q is also tried with its secrets masked.
+// NamesLock reports whether q matches c.ofLock, even if q is work.
 func (c *Classifier) NamesLock(q wire.Request) bool {
+	// If the lock's name contains a secret, c.ofLock has a mask in place of the secret. It then
+	// matches only after q has been masked too.
 	masked := strings.Contains(c.ofLock.String(), redact.Mask)
 	return c.ofLock.MatchString(q.Text) || masked && c.ofLock.MatchString(c.secrets.String(q.Text))
 }

@@ -20,8 +20,8 @@ import (
 )
 
 // deriveExpiries computes the Bounds of every grant. A grant may end without being released in
-// three ways: its lease expires after the shortest promised time, its record is tampered with, or
-// another call of the same client ends it.
+// three ways: its lease expires, its record is tampered with, or another call of the same client
+// ends it.
 func (x *Index) deriveExpiries(p *history.Params) {
 	lease := OrForever(p.Promises.ShortestLease)
 	// The disturbances are the intervals in which a client may have been unable to use the store.
@@ -33,8 +33,8 @@ func (x *Index) deriveExpiries(p *history.Params) {
 		x.settle(l, p, disturbances)
 		for _, g := range l.Grants {
 			g.Expiry = min(Never, g.Extended+lease)
-			// Tampering may reset the tokens, so only the tokens from before any tampering give an
-			// order.
+			// Grant.Rank orders the grants by their tokens. Tampering may reset the tokens, so only
+			// a grant from before any tampering gets a rank.
 			if p.Promises.Tokens && l.InEpoch(g, 0) {
 				g.Rank = g.Token
 			}
@@ -49,9 +49,10 @@ func (x *Index) deriveExpiries(p *history.Params) {
 	}
 }
 
-// addRevivals accounts for locks in which a delayed request can recreate a holder's key after the
-// acquire has returned (see history.Cleanup). For each acquire that a fault may have disturbed, it
-// adds a stand-in with an unknown outcome to l.Attempts. See Call.Revived.
+// addRevivals handles locks in which a delayed request can recreate a holder's key after the
+// acquire has returned (see history.Cleanup). Such a request acts like a second acquire whose
+// outcome is unknown. So for each acquire that a fault may have disturbed, addRevivals adds a copy
+// that is in doubt to l.Attempts. See Call.Revived.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
 		revives := p.Promises.RevivesWriters
@@ -78,19 +79,17 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 // settle sets Call.settled, the last time at which a call may take effect, for the releases of l
 // and for its attempts in doubt. Without such a bound, one lost reply would excuse everything that
 // follows.
-//
-// A call in doubt settles when its client has run undisturbed for one TTL after the caller stopped
-// waiting. If Params.Disturbed is empty, the history does not say whom the faults hit. The client
-// then counts as disturbed until its next grant, or until all faults have ended (HealAt) if that is
-// earlier. If the lock has no TTL, the call settles with the client's next grant.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	// settled returns when a call in doubt settles. The argument from is when its caller stopped
-	// waiting.
+	// The function settled returns when a call in doubt settles, given when its caller stopped
+	// waiting. From that time, the client must first run undisturbed for one ttl.
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
+			// There is no ttl to wait for, so wait for the client's next grant.
 			from = x.reconnectedAt(l, client, from, x.End)
 		case len(p.Disturbed) == 0:
+			// The history does not say whom the faults hit. So the client counts as disturbed until
+			// its next grant, or until all faults have ended (HealAt) if that is earlier.
 			from = x.reconnectedAt(l, client, from, p.HealAt)
 		}
 		return AfterRunning(disturbances, client, from, p.TTL+x.TimerSlack)
@@ -113,22 +112,24 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 	}
 }
 
-// abandonedAt returns when the caller stopped waiting for k. If k is still open at the end of the
-// history, that is when the caller gave up. If the caller never gave up, the client's next grant
-// counts instead, because otherwise one stuck call would excuse all later grants of that client.
+// abandonedAt returns when the caller stopped waiting for k.
 func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 	switch {
 	case k.Ended >= 0:
 		return k.To
 	case k.GiveUpEvent >= 0:
+		// k never ended, but the caller gave up.
 		return x.WaitEnd(k)
 	}
+	// The caller never gave up. Use the client's next grant instead, because otherwise one stuck
+	// call would excuse all later grants of that client.
 	return x.reconnectedAt(l, k.Client, k.From, x.End)
 }
 
-// reconnectedAt returns when a client is known to have reached the store again. That is the time of
-// its first grant of l whose acquire was sent no earlier than the argument from. If no such grant
-// returned before limit, the result is max(from, limit).
+// reconnectedAt returns when a client is known to have reached the store again after the time
+// "from". The proof is a grant of l whose acquire was sent at that time or later, and the result is
+// when the first such acquire returned. If none returned before limit, the result is max(from,
+// limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -141,9 +142,9 @@ func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) ti
 	return max(from, limit)
 }
 
-// lastResponse returns the time of the last response about g, if g was released successfully.
-// Nothing that happens after that time can have ended g. For any other grant it returns Never,
-// because the lease may still be in the store.
+// lastResponse returns the time by which g was certainly over. If g was released successfully, that
+// is the time of the last response about g. For any other grant it is Never, because the lease may
+// still be in the store.
 func (x *Index) lastResponse(g *Grant) time.Duration {
 	if !g.Release.Succeeded() {
 		return Never
@@ -171,10 +172,9 @@ func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 	g.Retaken = min(g.Retaken, from)
 }
 
-// setDoubt sets g.Doubt, the reason that g may have ended at the given time. It does nothing if g
-// may have expired, been retaken or been released by then anyway, because the new reason then
-// excuses nothing.
+// setDoubt records in g.Doubt why g may have ended at the given time.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
+	// The reason matters only if g cannot already have expired, been retaken or been released.
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
@@ -202,12 +202,12 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		// older has the earlier grants that may be the same lease as g. A grant is dropped from older
-		// once its release has settled before g and all later grants were requested.
+		// older has the earlier grants that may be the same lease as g.
 		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
+			// Drop the grants whose release cannot affect g or any later grant.
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
 
 			// Decide whether the client's next grant may be a retake of g. It cannot be if g was
@@ -224,18 +224,18 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 				g.Reacquired = g.Reacquired || guessed
 			}
 
-			// A successful renewal shows that the lease was intact, so only the calls that may take
-			// effect after the renewal matter. But if the lease may have been retaken by then, the
-			// renewal may have extended the retaken lease, and all calls since the acquire matter.
+			// A successful renewal shows that the lease was intact, so earlier calls do not matter.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
 			if g.Retaken <= x.confirmedAt(g) {
+				// The renewal may have extended a retaken lease, so all calls since the acquire
+				// matter.
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// g is not merged if the lease cannot have been retaken until after the last response about
-			// g. Every response then describes g itself, and the retake is just another way for g to end.
+			// g is merged if a response about g may describe a retake instead. If g is not merged,
+			// a retake is just another way for g to end.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
 				g.Expiry = min(g.Expiry, g.Retaken)
@@ -249,9 +249,11 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 }
 
-// limitKept lowers Kept and KeptMode to allow for the client's later grants, which may be the same
-// lease. The release of a later grant may free the lock, and a later shared acquire may turn the
-// lease into a shared lease. The slice own has the grants of one client, as ordered by orderGrants.
+// limitKept lowers Bounds.Kept and Bounds.KeptMode, the times until which a client certainly had
+// the lock. It is given the grants of one client, as ordered by orderGrants.
+//
+// A later grant of the client may be the same lease as an earlier one. So releasing the later grant
+// may free the lock, and a later shared acquire may make the lease a shared one.
 func limitKept(own []*Grant) {
 	released := Never // the earliest release of g or of a later grant
 	shared := Never   // the earliest time at which a later shared grant was requested
@@ -268,28 +270,28 @@ func limitKept(own []*Grant) {
 // orderGrants sorts the grants of one client into the order in which the store made them. The
 // caller passes the grants in the order in which they returned. The two orders can differ only
 // where acquires overlapped.
-//
-// For two overlapping acquires, the tokens decide if they are known and differ. Otherwise, if just
-// one of the grants was lost before it could expire, the other grant must have replaced it, so the
-// lost grant came first. Otherwise either order is possible, and an exclusive grant is put before a
-// shared grant. That favors the lock, because a lease that ends up shared excludes fewer clients.
 func orderGrants(own []*Grant, p *history.Promises) {
 	// lostEarly reports whether the store refused to renew or release g before g could have
 	// expired.
 	lostEarly := func(g *Grant) bool {
 		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
-	// precedes reports whether the store granted its first argument before its second, although the
-	// first returned later.
+	// The function precedes is given two grants, where a normally returned after b. It reports
+	// whether a must nevertheless be put before b.
 	precedes := func(a, b *Grant) bool {
 		switch {
 		case a.Sent > b.Acquire.To:
+			// The acquires did not overlap.
 			return false
 		case tokensDiffer(a, b):
 			return a.Rank < b.Rank
 		case lostEarly(a) != lostEarly(b):
+			// The grant that was lost early came first, because the other grant must have
+			// replaced it.
 			return lostEarly(a)
 		}
+		// Either order is possible. Put an exclusive grant before a shared one. That favors the
+		// lock, because a lease that ends up shared excludes fewer clients.
 		return a.Mode == history.Exclusive && b.Mode == history.Shared
 	}
 	// This is an insertion sort, because precedes is not the total order that slices.SortFunc
@@ -304,10 +306,9 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor returns the grant that may have been the first to retake some earlier lease. The
-// argument grants has the client's grants that follow that lease, as ordered by orderGrants. The
-// result is nil if grants is empty, and is normally grants[0]. It is another grant if that grant
-// was requested earlier, and no token shows that it came after grants[0].
+// successor is given the grants of a client that follow some lease, as ordered by orderGrants. It
+// returns the one that may have been the first to retake that lease, or nil if there are no grants.
+// Normally that is grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
@@ -319,6 +320,7 @@ func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 		case firstSent[k] >= first.Sent:
 			return first
 		case g.Sent < first.Sent && !tokensDiffer(grants[0], g):
+			// g was requested earlier, and no token shows that it came after grants[0].
 			first = g
 		}
 	}
@@ -326,31 +328,29 @@ func successor(grants []*Grant, firstSent []time.Duration) *Grant {
 }
 
 // releasedBefore reports whether the release of the older grant returned a definite result before g
-// was requested, so that the release cannot have ended g. If the two times are equal, the release
-// counts as earlier only if one process invoked first the release and then the acquire of g,
-// because the calls of a process are sequential.
+// was requested. Such a release cannot have ended g.
 func (x *Index) releasedBefore(older, g *Grant) bool {
 	if !older.Release.Succeeded() && older.Release.Phase() != history.Fail {
 		return false
 	}
+	// If the two times are equal, the order is known only if one process made both calls, because
+	// the calls of a process are sequential.
 	sequential := older.Release.Began < g.Acquire.Began && older.Release.process == g.Acquire.process
 	return older.Release.ReturnedAt() < g.Sent || older.Release.ReturnedAt() == g.Sent && sequential
 }
 
 // applyOwnCalls records that other calls of the same client may have ended g early. It considers
-// the calls that may take effect in the interval [since, last], where last is the time of the last
-// response about g. There are two kinds:
-//
-//   - The release of one of the older grants may end g, because both grants may be one lease.
-//   - An acquire in doubt, from the list unknown, may retake the lease. The library may then
-//     release the lease in the background, to clean up after the failed acquire.
+// the calls that may take effect between the given time and the last response about g.
 func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
 	last := x.lastResponse(g)
+	// The release of an older grant may end g, because both grants may be one lease.
 	for _, o := range older {
 		if o.Release.settled >= since && o.Release.From <= last && !x.releasedBefore(o, g) {
 			g.mayEnd(max(o.Release.From, g.Sent), ExemptOwnLease)
 		}
 	}
+	// An acquire in doubt may retake the lease. The library may then release the lease in the
+	// background, to clean up after the failed acquire.
 	for _, t := range unknown {
 		if t.settled >= since && t.From <= last {
 			g.mayBeRetaken(max(t.From, g.Sent), ExemptUnknownOutcome)
@@ -421,9 +421,7 @@ func (l *Lock) InEpoch(g *Grant, epoch int) bool {
 }
 
 // findDamage computes l.Damaged: for each tampering, the period in which the lock's record may
-// differ from what its clients wrote. The period covers the tampering and the successful acquires
-// that were in flight at that time. It ends with the first exclusive grant that was requested after
-// those acquires had returned, because that grant has written a fresh record.
+// differ from what its clients wrote.
 func (x *Index) findDamage(l *Lock) {
 	if len(l.Tampered) == 0 {
 		return
@@ -431,11 +429,14 @@ func (x *Index) findDamage(l *Lock) {
 	for _, at := range l.Tampered {
 		l.Damaged = append(l.Damaged, Span{at, at})
 	}
+	// Widen each period to cover the successful acquires that were in flight during the tampering.
 	for _, g := range l.Grants {
 		for k := l.Epoch(g.Sent); k < l.Epoch(g.Acquire.To+1); k++ {
 			l.Damaged[k] = Span{min(l.Damaged[k].From, g.Sent), g.Acquire.To}
 		}
 	}
+	// Extend each period until the first exclusive grant that was requested after it. That grant
+	// has written a fresh record.
 	repaired := x.WritersAfter(l, false)
 	for k := range l.Damaged {
 		l.Damaged[k].To = repaired(l.Damaged[k].To)
@@ -472,9 +473,9 @@ func (x *Index) collectPauses(p *history.Params) {
 	x.TimerSlack = min(timerChain*p.Lateness, history.Forever)
 }
 
-// Deadline returns the end of a client's time limit. The limit has the length d, and the argument
-// from is its start. The timer slack is added to d. Time in which the client was paused or the host
-// stalled does not count, and so moves the deadline:
+// Deadline returns the end of a client's time limit, given the limit's start and its length d. It
+// adds x.TimerSlack to d. Time in which the client was paused or the host stalled does not count,
+// and so moves the deadline:
 //
 //	from
 //	  |-----d-----|                         the client runs throughout
@@ -483,9 +484,9 @@ func (x *Index) Deadline(client int, from, d time.Duration) time.Duration {
 	return AfterRunning(x.Pauses, client, from, min(d, history.Forever)+x.TimerSlack)
 }
 
-// AfterRunning returns the time at which a client has been running for the duration d. The argument
-// from is when the count starts. Pauses of that client, or of all clients, do not count. The pauses
-// must be sorted by start, and may overlap.
+// AfterRunning returns when a client has run for the duration d, counted from the given time.
+// Pauses of that client, or of all clients, do not count. The pauses must be sorted by start, and
+// may overlap.
 func AfterRunning(pauses []history.Interval, client int, from, d time.Duration) time.Duration {
 	end := from + d
 	for _, f := range pauses {

@@ -43,9 +43,9 @@ func leaseRetained(p *timeline.Pass) {
 // a stall delayed the acquire. The typical bug is a lock that counts its lease from the start of a
 // long wait, and not from the attempt that succeeded.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	// A stall matters only during the attempt that succeeded. An attempt may take several requests.
-	// So it is assumed to consist of the last request, and of all requests that came less than
-	// p.Lease earlier.
+	// Find when the attempt that succeeded began, because only a stall since then matters. An
+	// attempt may take several requests. Assume that it includes every request that came up to
+	// p.Lease before the last one.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.
@@ -55,25 +55,28 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	// Timing means that the symptom counts only if it recurs in another run. An unrecorded stall may
-	// have delayed the client between reading its clock and sending its request.
+	// Count the symptom only if it recurs in another run. An unrecorded stall may have delayed the
+	// client between reading its clock and sending its request.
 	s.Timing = true
 	p.Report(s, []int{h.Began, h.Ended},
 		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
 }
 
-// checkLoss looks for a reason why the lease of h was lost. The argument at is when the holder
-// learned of the loss. A loss without any fault is a violation. A loss after faults that a good
-// lock would have survived is a warning.
+// checkLoss reports the loss of the lease of h, unless there is a good reason for the loss. It is
+// given the time at which the holder learned of the loss.
+//
+// The symptom is a warning if the holder had faults that a good lock would have survived, and a
+// violation if the holder had no fault.
 func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	// Include faults up to one request timeout later. The holder may have learned of the loss by
 	// asking whether its lease is valid. The recorded time is then the start of that query, and a
 	// fault may have hit the query while it ran.
 	faults := faultsOf(p, h, at+p.RequestTimeout)
-	// A lock should survive a brief network fault, which leaves time to renew, and a wrong clock.
-	// But any fault that begins during the release explains a release that reports a loss: the first
-	// request may have freed the lock, so that the retry finds it gone.
+	// A fault explains the loss, unless it is a wrong clock or a brief network fault. A lock should
+	// survive those two.
 	explains := func(f timeline.Fault) bool {
+		// Any fault that begins during the release explains why the release reports a loss. The
+		// first request may have freed the lock, so that the retry finds the lease gone.
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
 		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
 	}
@@ -107,8 +110,8 @@ func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.F
 // at holders that crashed, because they neither renew nor release, so the next grant shows when
 // their lease ended.
 func leaseAsDeclared(p *timeline.Pass) {
-	// The variable least is how long the lease must last. It is 0 for the kinds of lease that have no
-	// length.
+	// Find how long the lease must last at least. The result is 0 if the declared kind of lease is
+	// neither fixed nor renewed.
 	least := map[history.LeaseKind]time.Duration{
 		history.Fixed:   limits.ShortestFixedLease(p.TTL),
 		history.Renewed: limits.ShortestRenewedLease(p.TTL),

@@ -75,10 +75,12 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	}
 }
 
-// FaultScope summarizes, for one client, the faults that had begun by the given time. The result e
-// says whether there were faults, and whether any of them hit this client or the server. The result
-// healed is the time from which none of those faults can have kept the client from making progress.
-// It is 0 if there was no fault, and is later than the given time if a fault is still active.
+// FaultScope summarizes, for one client, the faults that had begun by the given time. It returns:
+//
+//   - whom the faults hit: nobody, only other clients, or this client. A fault of the server hits
+//     every client.
+//   - the time from which none of the faults can have hindered the client. That time is 0 if there
+//     was no fault, and is later than the given time if a fault still hinders the client.
 func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
@@ -112,13 +114,13 @@ func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	return append(all, s.To)
 }
 
-// Overdue checks whether a client that waited during s had to wait for too long. The wait counts
-// only from when the faults so far had healed. The function limit returns how long the wait may
-// last, which depends on whom those faults hit. Overdue returns the first part of s that exceeded
-// the limit. ok is false if no part did.
+// Overdue checks whether a client that waited during s had to wait for too long. It returns the
+// first part of s that exceeded the time limit, or false if no part did. The caller supplies the
+// limit as a function, because the limit depends on whom the faults have hit.
 func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) time.Duration) (late index.Span, ok bool) {
 	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
+		// The wait counts only from when the faults so far had healed.
 		late = index.Span{From: max(s.From, healed), To: at}
 		if !p.Exempts(healed > at, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
 			return late, true
@@ -171,10 +173,7 @@ type interruption struct {
 	tooLong time.Duration
 }
 
-// interruptionsOf returns the interruptions of a client. There are two kinds. The client's own
-// pauses and network faults count only if they add up to at least p.Brief within one ttl, because
-// less than that leaves time to renew. An outage or a stall of the server, and a long stall of the
-// host, count from their start.
+// interruptionsOf returns the interruptions of a client.
 func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
@@ -188,6 +187,9 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 			outages = append(outages, f.Span)
 		}
 	}
+	// Pauses and network faults count only if they add up to p.Brief within one ttl, because less
+	// than that leaves time to renew. Outages, stalls of the server and long stalls of the host
+	// count from their start.
 	all := slices.Concat(addingUp(Union(gaps), p.Brief, p.TTL), addingUp(outages, 0, p.TTL))
 	p.interruptions[client] = all
 	return all
@@ -219,8 +221,8 @@ func addingUp(gaps []index.Span, length, window time.Duration) (all []interrupti
 	return all
 }
 
-// LongStalls returns the times in which the stalls of the host add up to limits.LongStall within
-// one ttl. Such stalls can cost a lease, just as a pause of every client would.
+// LongStalls returns the times in which the host stalled for long enough to cost a client its
+// lease. That is so if the stalls add up to limits.LongStall within one ttl.
 func (p *Pass) LongStalls() (all []index.Span) {
 	for _, i := range addingUp(p.Stalls, limits.LongStall(p.TTL), p.TTL) {
 		all = append(all, i.Span)

@@ -46,19 +46,18 @@ func medianInterval(xs []float64) (low, high float64) {
 }
 
 // rankInterval says which two of n independent samples bound a quantile with at least 95%
-// confidence. The argument fraction selects the quantile, such as 0.5 for the median. The results
-// low and high are ranks, which are positions among the sorted samples, counted from 1. ok is false
-// if n is so small that even the least and the greatest sample do not bound the quantile.
-//
-// Each sample falls below the true quantile with a probability that equals the argument fraction.
-// The number of samples below the quantile therefore has a binomial distribution. The ranks are
-// chosen so that each tail of that distribution has a probability of at most 2.5%.
+// confidence. The quantile is given as a fraction, such as 0.5 for the median. The results are
+// ranks, which are positions among the sorted samples, counted from 1. ok is false if n is so small
+// that even the least and the greatest sample do not bound the quantile.
 func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	if n < 1 {
 		return 0, 0, false
 	}
-	// below returns the probability that at most k samples are below the true quantile. It computes
-	// this binomial probability with the regularized incomplete beta function.
+	// The number of samples below the true quantile has a binomial distribution. Choose the ranks
+	// so that each tail of that distribution has a probability of at most 2.5%.
+	//
+	// The function "below" returns the probability that at most k samples are less than the true
+	// quantile. It uses the regularized incomplete beta function.
 	below := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
 	low = int64(sort.Search(int(n), func(k int) bool { return below(k) > tail }))
 	high = int64(sort.Search(int(n), func(k int) bool { return below(k) >= 1-tail })) + 1
