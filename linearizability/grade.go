@@ -86,8 +86,9 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 			// Such a property must not make the probe's verdict Unknown.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			// Return the doubt, for which the caller makes the probe's verdict Unknown. The
-			// property itself then need not count, so mark it as informational.
+			// A safety property is undecided. Return that as the doubt, which makes conclude give
+			// the probe the verdict Unknown, with this reason. The doubt takes the property's place
+			// in the overall verdict, so mark the property as informational.
 			doubt = p.Name + ": " + p.Detail
 			p.Informational = true
 		}
@@ -223,8 +224,8 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	return tolerant
 }
 
-// tolerate returns the symptom s, adjusted for stalls of the host and the server. Only the symptoms
-// of a probe are adjusted.
+// tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s
+// unchanged if s is a limitation, is already undecided, or does not come from a probe.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
@@ -255,8 +256,8 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 // if the subject is an application.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
-	// Perhaps the threads of a client share the lock. They do not if the lock promises NoRetake,
-	// by which a client is never granted a lock that it already holds.
+	// Perhaps the threads of a client share the lock. The promise NoRetake rules that out, because
+	// it says that a client is never granted a lock that it already holds.
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
@@ -289,14 +290,14 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
-		// Let the symptom replace the result. A lock that promises FencedOnly admits that its
-		// holders may overlap. Such an overlap is a limitation, and is shown without affecting the
-		// overall verdict.
+		// Let the symptom replace the result. Outside a probe, this shows the overlaps that a lock
+		// admits by promising FencedOnly. Such an overlap is a limitation, so PropertyOf has marked
+		// the new result as informational, and it does not affect the overall verdict.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
 	case s.Grade == verdict.GradeLimitation:
-		// A limitation changes only the description, and not the status.
+		// Any other limitation changes only the description, and not the status.
 		p.Detail = "a limitation, since the lock lacks " + s.Lacks + ": " + s.Detail
 		return
 	case s.Declare.SharedByThreads:

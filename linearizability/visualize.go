@@ -21,7 +21,7 @@ import (
 //   - a violation of mutual exclusion;
 //   - an overlap that has an excuse, such as a lease that expired during a pause;
 //   - a set of responses that no correct lock could have given, in whatever order it handled the
-//     calls.
+//     calls. This is not looked for in a semaphore or an application.
 //
 // If there is no conflict, the page shows the first holds. If the clients are replicas of an
 // application, the argument lock is ignored, because an application is treated as having a single

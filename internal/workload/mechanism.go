@@ -101,9 +101,16 @@ func (m Mechanism) SameCall(other Mechanism) bool {
 	return m.General() || other.General() || m.Call == other.Call
 }
 
-// ByContract returns the mechanism of a symptom that follows from the kind of lock, whichever call
-// was disturbed. There are two such cases: another declared contract would allow the symptom, or
-// the lock has no means to prevent the symptom. In any other case, ok is false.
+// ByContract returns the mechanism of a symptom that does not depend on which call was disturbed.
+// There are three such cases:
+//
+//   - Another declared contract would allow the symptom. The lock as a whole is blamed.
+//   - The lock has no means to prevent the symptom, and the fault made the server break its own
+//     guarantees. The server is blamed.
+//   - The lock has no means to prevent the symptom, and the server kept its guarantees. The lock as
+//     a whole is blamed.
+//
+// In any other case, ok is false.
 func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	f := r.Scenario.Probe.Fault
 	m = Mechanism{Call: LockCall, Trigger: AnyFault, Symptom: s.Kind, Declare: s.Declare}
@@ -151,9 +158,10 @@ type Grouping struct {
 	// Set IDPerProbe if the subject's calls cannot be seen, so that only the fault tells bugs
 	// apart.
 	IDPerProbe bool
-	// SameCause reports whether the bug with the mechanism m probably has the same cause as another
-	// bug, which has the same symptom and a simpler probe. If so, the report lists the bug under
-	// the other bug's finding. Each bug keeps its own ID. SameCause must not be nil.
+	// SameCause compares the mechanisms of two bugs with the same symptom, and reports whether the
+	// bugs probably have the same cause. The argument simpler belongs to the bug with the simpler
+	// probe. If the cause is the same, the report lists the bug of m under the finding of the
+	// simpler bug. That changes no ID. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
 	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another. If it
 	// is false, package explore also compares the probes of the two bugs; see failure.simplifiesTo

@@ -38,11 +38,11 @@ type Kind struct {
 	// uses the same name. Server is empty if the backend needs no server.
 	Server string
 	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults.
-	// If it is empty, the constant LibraryFaults applies.
+	// An empty string stands for the default list, [LibraryFaults].
 	//
-	// The list must have every network fault and failover that the backend supports. It may leave
-	// out other faults, which world.Lacks infers. For example, a backend that lists partitions has
-	// proxies, and so supports the faults that need a proxy.
+	// The list must have every network fault and failover that the backend supports, but need not
+	// be complete otherwise. Package world works out which other faults are possible. For example,
+	// a backend that lists partitions has proxies, and so supports the faults that need a proxy.
 	Faults string
 	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
 	// by subjects that connect by themselves, such as client libraries and programs.

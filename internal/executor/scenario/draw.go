@@ -19,6 +19,7 @@ import (
 //
 //   - the features, which are the options of the subject that the run turns on;
 //   - the numbers of clients and locks, and the clients' lease settings;
+//   - whether the clients use shared mode and the lock's data;
 //   - the variant and the prologue;
 //   - a plan with faults of the kinds in s.Kinds.
 //
@@ -42,7 +43,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	// Some seeds add clients and locks.
 	s = s.withCrowd(subject)
 	// Some seeds give the clients different lease settings. Drop those settings if the subject
-	// rejects them, or cannot keep its promises under them.
+	// rejects them. Also drop them if it promises a lease of a fixed length, because a client with
+	// a shorter ttl would break that promise even if the lock is correct.
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
@@ -159,7 +161,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 // prologue. It adds to the plan the fault that cuts c0 off during the prologue, if s.Kinds has a
 // suitable kind.
 //
-// A run gets no prologue if it is simulated or has only one client.
+// A run gets no prologue if it is simulated, has only one client, or asks for short holds.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
 	// On a real server, HoldMax is half a ttl by default. A lower value means that the user wants

@@ -213,9 +213,9 @@ func OwnerIndex(owner string) *int {
 	return nil
 }
 
-// External reports whether a subject is an in-process library, a program or an application. An
-// external subject reaches the server by itself instead of through a Store, and the executor does
-// not control its goroutines.
+// External reports whether a subject is a program, an application, or a Go library that opens its
+// own connections. An external subject reaches the server by itself instead of through a Store, and
+// the executor does not control its goroutines.
 func External(s subjects.Subject) bool {
 	return s.RealServer || s.Program != nil || s.Application != nil
 }

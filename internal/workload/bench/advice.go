@@ -62,8 +62,9 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// reject marks the result as failed because no setting can be advised. It takes the answer that
-// says why, and returns the answer to show.
+// reject is called when no setting can be advised. It marks the result as failed, or only as
+// incomplete if the host was overloaded. It takes the answer that says why there is no advice, and
+// returns the answer to show.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {

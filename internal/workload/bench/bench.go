@@ -131,8 +131,11 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 	})
 }
 
-// finish stops the server, and returns the completed result with the given answer. err is the error
-// that ended the measurements early, or nil. After an error the result is marked as incomplete.
+// finish stops the server, and returns the completed result with the given answer. The result is
+// marked as failed if two clients held a lock at once.
+//
+// err is the error that ended the measurements early, or nil. After an error the result is marked
+// as incomplete. finish returns err too, unless ctx has ended.
 func (b *benchmark) finish(ctx context.Context, err error, answer string) (*result.Result, error) {
 	b.Answer = answer
 	if slices.ContainsFunc(b.Cells, func(c result.Cell) bool { return c.Overlaps > 0 }) {

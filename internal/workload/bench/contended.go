@@ -88,6 +88,7 @@ const burstHold = time.Millisecond
 
 // bursts measures the case Burst with n clients. In a burst, all n clients ask for one free lock at
 // the same moment. Bursts are repeated until t has enough samples or the time is up, as set by w.
+// They also end once a client has not been granted the lock in time.
 func (a *acquirer) bursts(n int, w window, t *tally) {
 	lock := a.NewLock()
 	// Use the lock once, so that the first burst does not include the cost of creating it.

@@ -237,10 +237,9 @@ const (
 	skewRounds = 6
 )
 
-// prepare finds out three things that the trials depend on, and stores them in the first setting:
-// how many locks the server can handle, whether clock skew can be injected, and whether the lock
-// renews its leases. The second setting is one that has already been measured for this lock, or
-// nil.
+// prepare finds out three things that the trials depend on, and stores them in set: how many locks
+// the server can handle, whether clock skew can be injected, and whether the lock renews its
+// leases. The argument known is a setting that has already been measured for this lock, or nil.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
@@ -393,7 +392,8 @@ func (s *session) cutOff() (*batch, error) {
 // locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
 // because nothing closes the holder's connections and a whole ttl is still to run.
 //
-// The first argument says whether the lock renews its leases. The caller must end the batch.
+// The first argument says whether the lock renews its leases. If it does, the power loss follows
+// the holder's nth request; see failoverTrial. The caller must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {

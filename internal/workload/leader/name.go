@@ -38,8 +38,9 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		return m
 	}
 	p := *r.Scenario.Probe
-	// While the profile was measured, the leader was crashed once. If no standby took over even
-	// then, the fault of this probe is not the reason why nobody works.
+	// Three failures blame the lock as a whole, and not the fault of this probe: StaleHolder,
+	// Overwrite, and Stuck if the application is always stuck. It is always stuck if no standby
+	// took over even after the plain crash with which the profile was measured.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}

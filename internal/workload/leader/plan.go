@@ -42,7 +42,8 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays a run in which the leader
-// crashes, stores the time of the takeover in m, and returns the run.
+// crashes, stores the time of the takeover in m, and returns the run. If there was no takeover, it
+// sets m.Permanent, and stores the length of a lease as that time.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -50,8 +51,9 @@ func MeasureCrash(
 	if err != nil {
 		return nil, err
 	}
-	// If no standby took over, the standby may not have been ready yet. It may first have to copy
-	// the leader's state, for example. So try again, with much more time before the crash.
+	// A standby that never got the lock may not have been ready yet. It may first have to copy the
+	// leader's state, for example. So try again, with much more time before the crash. There is no
+	// second try for a job, or with --strict.
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && !strict {
 		later := *m
@@ -167,7 +169,8 @@ const (
 )
 
 // startSites chooses the requests at which to inject faults, among those that a replica sends when
-// it starts or takes over. It returns a trigger for each chosen request.
+// it starts or takes over. It leaves out requests that got no reply, and those that are probably
+// polls (see maxRepeats). It returns a trigger for each chosen request.
 func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 	seen := map[string]int{}  // the number of requests with each operation so far
 	texts := map[string]int{} // the number of requests with each text so far

@@ -25,7 +25,7 @@ var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so 
 
 // takesTurns reports whether the history shows replicas that take turns. The work must have passed
 // from one replica to another at least twice, and never while the previous replica was still
-// working.
+// working. Some replica must also have done two units of work in a row, which shows its usual pace.
 func takesTurns(h history.Events, requests []wire.Request) bool {
 	// Ignore everything from the first fault or exit on, because the leader may then rightly
 	// change.

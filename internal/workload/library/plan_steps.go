@@ -124,8 +124,9 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 }
 
 // sampleWithoutStalls runs the scripts without a fault, as e.sample does. It repeats a script if
-// the host stalled in all of that script's runs, because such runs may lack requests. It returns
-// the runs of the last attempt at each script.
+// the host stalled in all of that script's runs, because such runs may lack requests. If that is
+// still so after workload.Attempts attempts, it marks the exploration as incomplete. It returns the
+// runs of the last attempt at each script.
 func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (runs []*executor.Result, err error) {
 	for retry := 0; retry < workload.Attempts && len(scripts) > 0; retry++ {
 		again, err := e.sample(ctx, retry, scripts...)
@@ -159,8 +160,8 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 		if r.Outcome.Status == executor.ProbeViolation || isFinal && !x.Decided() {
 			e.Adopt(r)
 		}
-		// An earlier sample may have had the wrong timing. So its probe runs again, even if a
-		// sample was adopted.
+		// A sample that is not final may have had the wrong timing. So its probe runs again even if
+		// a sample was adopted, unless the probe is optional.
 		if !isFinal && x.Ran() && !x.Optional() {
 			e.Repeat(x)
 		}
@@ -324,7 +325,8 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 				continue
 			}
 			// Some faults replace the store's reply by an error, which cannot be forged in an
-			// unknown protocol.
+			// unknown protocol. The probes of such a fault are still planned, but package explore
+			// skips them and lists the fault as not tested.
 			if faulttable.Describe(f.Effect).Answers && q.Opaque {
 				e.Unsupported[string(f.Effect)] = "the protocol is unknown"
 			}

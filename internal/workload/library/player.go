@@ -150,7 +150,7 @@ func (p *player) skip(reason string) {
 }
 
 // abort is like skip, but also ends the probe. Calls that have not returned stay open in the
-// history, where the checker judges them.
+// history, where the checker judges them. abort does nothing while the player is halted.
 func (p *player) abort(reason string) {
 	if !p.halted() {
 		p.skip(reason)

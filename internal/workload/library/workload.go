@@ -112,8 +112,9 @@ func (l labs) Close() error {
 }
 
 // trySharing returns nil if the clients of different probes can share the processes of an adapter.
-// They can if each client keeps using its own proxy after another client in the same process has
-// connected. An adapter that keeps its connection in a global variable fails this test.
+// They can if the backend has a server (see workload.ErrNoServer), and each client keeps using its
+// own proxy after another client in the same process has connected. An adapter that keeps its
+// connection in a global variable fails this test.
 //
 // The error wraps executor.ErrSetup only if the first set of clients fails to start. Any later
 // failure merely shows that the processes cannot be shared.

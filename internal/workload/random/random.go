@@ -193,7 +193,8 @@ func (p *player) explain(r *executor.Result) {
 		override(r, verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
-	// A lock that bypasses its proxies escapes only the faults that a proxy injects.
+	// A lock that bypasses its proxies escapes only the faults that a proxy injects. So a bypass is
+	// reported only if the plan has such a fault.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
 		group := faulttable.Describe(f.Effect).Group
 		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide

@@ -73,8 +73,9 @@ type Hooks struct {
 // pass to the checker. Play first waits until the Limiter lets another probe start. Play's errors
 // are those of executor.Lab.Run, and include set-up errors. A group can be played only once.
 //
-// The status of the result is executor.ProbeNotReached if the fault did not fire. Otherwise
-// hooks.Assess decides the status.
+// If a replica started too slowly, the history says that the rest of the probe was skipped.
+// Otherwise the status of the result is executor.ProbeNotReached if the probe has a fault that did
+// not fire. In all other cases hooks.Assess decides the status.
 func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, hooks Hooks) (r *executor.Result, err error) {
 	s := g.scenario
 	g.hooks = hooks
@@ -200,9 +201,9 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 	return p.Result()
 }
 
-// record returns the result of the probe after its script has ended, or the error that stopped the
-// script. Of the logged requests, the result keeps only the lock's requests and the requests that a
-// fault has hit.
+// record returns the result of the probe after its script has ended. If the script was stopped by
+// an error other than ErrSlowStart or ErrStuck, record returns that error instead. Of the logged
+// requests, the result keeps only the lock's requests and the requests that a fault has hit.
 func (g *Group) record() (*executor.Result, error) {
 	slow := errors.Is(g.stopped, ErrSlowStart)
 	if g.stopped != nil && !slow && !errors.Is(g.stopped, ErrStuck) {

@@ -177,8 +177,8 @@ func (r *Replica) runOnce(ctx context.Context) error {
 }
 
 // launch starts a process. Each line that the process prints is added to the history and to the
-// given lastWords. If the application is no longer wanted, launch returns neither a process nor an
-// error.
+// given lastWords, unless the line is blank or hooks.Line has already recorded it. If the
+// application is no longer wanted, launch returns neither a process nor an error.
 func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()

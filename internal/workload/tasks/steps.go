@@ -35,9 +35,9 @@ func (g *group) play() {
 	}
 }
 
-// The method steps plays the script of a probe other than the first run. It starts the replicas, lets
-// them take some tasks, and injects the fault. It then tests that all tasks finish, and that every
-// replica still takes tasks.
+// The method steps plays the script of a probe other than the first run. It starts the replicas,
+// lets them take some tasks, and injects the fault, if the probe has one. It then tests that all
+// tasks finish. After a fault, it also tests that every replica still takes tasks.
 func (g *group) steps() {
 	if g.probe.Script == replica.Together {
 		g.StartHeld(func() bool { return true }, g.Replicas()...)
@@ -144,9 +144,9 @@ func (g *group) awaitIdle(r *replica.Replica) {
 	})
 }
 
-// poll waits until the log of tasks satisfies the given condition, and reports whether that happened
-// within the time limit. Time in which the host stalls does not count towards the limit. The
-// condition is tested every pollInterval, with the group locked.
+// poll waits until the log of tasks satisfies the given condition. It returns false if the time
+// limit passes or the probe is stopped first. Time in which the host stalls does not count towards
+// the limit. The condition is tested every pollInterval, with the group locked.
 func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool {
 	for left := g.Driver().Timer(limit); !g.tasksShow(done); g.Wait(pollInterval) {
 		if left() <= 0 || g.Stopped() != nil || g.Driver().Err() != nil {
@@ -160,8 +160,9 @@ func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool
 // if another replica happens to act during it, so a single delay would often miss the bug.
 const races = 5
 
-// disturbTask injects the probe's fault, lets it last for as long as its effect and reaction require,
-// and ends it. It then restarts the victim, unless the probe says that the victim stays down.
+// disturbTask injects the probe's fault, lets it last for as long as its effect and reaction
+// require, and ends it. It then restarts the victim, unless the probe says that the victim stays
+// down. A brief delay (script.Brief) needs no restart, and is injected several times; see races.
 func (g *group) disturbTask() {
 	if g.probe.Reaction == script.Brief {
 		for range races {
@@ -299,7 +300,8 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 // enough time for them. It marks this period, called the drain, in the history. The checker counts a
 // task as lost if the task was known before the drain and is still unfinished after it.
 func (g *group) drain() {
-	// If the replicas are still working off a backlog after this many timeouts, drain gives up.
+	// The replicas get a timeout, slightly longer than the checker's limit for a task, and a
+	// backlog restarts it. After this many timeouts in all, drain gives up and records a skip.
 	const rounds = 10
 	if g.Stopped() != nil {
 		return

@@ -2,8 +2,8 @@ package index
 
 // A history records what the clients saw, and not what the store did. This file derives what the
 // store may have done unseen, always in the lock's favor: how early each grant may have ended (see
-// Bounds), and how late each call in doubt may have taken effect. It also computes deadlines that
-// allow for pauses.
+// Bounds), and how late each call in doubt may have taken effect. It also extends the checker's
+// time limits to allow for pauses (see Index.Deadline).
 //
 // Two terms recur. Tampering is a change of the lock's record by something other than a client. A
 // retake is an acquire that gives a client a lease which the client already has (see findRetakes).
@@ -458,12 +458,12 @@ func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
 	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }
 
-// timerChain is the number of consecutive timers that a deadline may depend on. Each of them may
-// fire late by Params.Lateness, so Index.TimerSlack is that many times the lateness.
+// timerChain is the number of consecutive timers that a client may need within one time limit. Each
+// of them may fire late by Params.Lateness, so Index.TimerSlack is that many times the lateness.
 const timerChain = 4
 
-// collectPauses sets x.Pauses and x.TimerSlack, which extend every deadline. A stall of the host
-// counts as a pause of all clients.
+// collectPauses sets x.Pauses and x.TimerSlack, by which Index.Deadline extends every time limit. A
+// stall of the host counts as a pause of all clients.
 func (x *Index) collectPauses(p *history.Params) {
 	x.Pauses = slices.Clone(p.Paused)
 	for _, s := range p.Stalls {

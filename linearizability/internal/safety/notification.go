@@ -97,6 +97,8 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 
 	// The hold must end within p.Period, which is about one ttl. A network fault is no reason to
 	// take longer, because a client needs only its own clock to see that its lease has run out.
+	// Time does not count while the client is paused, or is in a reentry that began before the
+	// rival's hold.
 	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {

@@ -1,7 +1,8 @@
 package safety
 
 // This file has rule 3, lease retention. A lease must be valid when it is granted, must last as
-// long as the lock declares, and must not be lost without a reason.
+// long as the lock declares, and must not be lost without a reason. If the lock promises so, a
+// grant must also have reached a backup server.
 
 import (
 	"slices"
