@@ -211,7 +211,8 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 	if before.Crash != index.Never {
 		served = before.Crash
 	}
-	// It is a failover only if another client took over and the holder never tried to release.
+	// It is a failover only if another client took over, no sooner than that time, and the holder
+	// never tried to release.
 	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
 		v.Failover = append(v.Failover, next.Acquire.To-served)
 	}

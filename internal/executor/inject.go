@@ -16,8 +16,9 @@ import (
 )
 
 // Inject starts the fault f now. If f is aimed at a request, Inject only arms it, and f fires when
-// that request comes. The fault lasts until the caller calls the returned function end. Further
-// calls of end do nothing. The history shows when the fault fired and when it ended.
+// that request comes. An instant fault (see faultinfo.Instant) ends as soon as it has fired. Any
+// other fault lasts until the caller calls the returned function end. Further calls of end do
+// nothing. The history shows when the fault fired and when it ended.
 //
 // If the function fired is not nil, it is called when the fault fires, and must not block. If the
 // world cannot inject f, the error says why and wraps errors.ErrUnsupported.
@@ -54,8 +55,9 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	return sync.OnceValue(func() error {
 		defer ended()
 		// A replica may send a request as soon as the call of stop has lifted the fault. The checker
-		// gives the replica a time limit that counts from its first request after the fault. So record
-		// the end first, or that request could seem to have been sent during the fault.
+		// gives the replica a time limit that counts from its first request after the fault. So if the
+		// fault hit a replica, record the end first. That request could otherwise seem to have been sent
+		// during the fault.
 		if d.subject.Application != nil && f.Target != fault.Store {
 			ended()
 		}

@@ -160,7 +160,8 @@ func (s *stage) boot(m world.Machine) (world.Client, error) {
 }
 
 // Run implements world.Client. It makes p the client's current process, starts the tasks that were
-// queued while the client was down, and runs the task that was given to Always.
+// queued while the client was down, and runs the task that was given to Always. It does nothing if p
+// has already crashed.
 func (p *process) Run(ctx context.Context) {
 	p.ctx = ctx
 	p.stage.mu.Lock()

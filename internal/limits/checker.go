@@ -67,7 +67,8 @@ func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
 
 // Tied reports whether the profile m shows a lock that ends with its holder's connection or process.
-// The sign of such a lock is that a crash frees it long before the ttl has passed.
+// The sign of such a lock is that a crash frees it long before the ttl has passed, and that its
+// measured lease is short or absent.
 func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
@@ -168,7 +169,7 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	t.Brief = ttl - renewalDue - ttl/6
 
 	// A write whose outcome is unknown may block the lock for one Period, and its retry for another.
-	// The timeout is twice their sum, plus the time to notice the free lock.
+	// Allow twice their sum, plus the time to notice the free lock.
 	t.livenessTimeout = 4*t.Period + notice
 	return t
 }

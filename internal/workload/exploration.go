@@ -144,9 +144,9 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 	return kept
 }
 
-// NoteNoRequests adds a note for the user if r, a run without faults, has no requests. The note says
-// that races in the lock were not tested. A fault provokes a race by hitting a chosen request, so it
-// needs a request to aim at. System calls on files count as requests too.
+// NoteNoRequests adds a note for the user if r, a live run without faults, has no requests. The note
+// says that races in the lock were not tested. A fault provokes a race by hitting a chosen request,
+// so it needs a request to aim at. System calls on files count as requests too.
 //
 // dir is the name by which the user knows the directory that the clients share. ownProcess says
 // whether the lock runs in a process of its own. System calls can be traced only in such a process.

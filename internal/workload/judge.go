@@ -54,8 +54,9 @@ func Judge(ctx context.Context, r *executor.Result) {
 // client hold it at once. Only then should the user be advised to declare SharedByThreads. For any
 // other lock, two threads that hold it at once are a bug, which that advice would hide.
 func mayShareByDesign(p *script.Probe) bool {
-	// The script Threads tests for that design, and the profile has the result. An empty script
-	// means that the history was recorded outside a probe, so the design is unknown.
+	// The script Threads tests for that design, and the profile has the result. The script is empty if
+	// explore.Check has made p up for a history that came without its scenario. The design cannot be
+	// ruled out then.
 	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 

@@ -76,8 +76,8 @@ func (g *Grant) ask(ctx context.Context) {
 // program now says that the lease is valid, the hold can resume. That happens, for example, when a
 // former leader is elected again.
 //
-// The answer is ignored if the client has another grant of the same lock, because the program may
-// then be describing that other grant.
+// The answer is ignored if the release has begun or the client is dead. It is also ignored if the
+// client has another grant of the same lock, because the program may then be describing that grant.
 func (g *Grant) askAfterLoss(ctx context.Context) {
 	r, remote := g.lease.(subjects.Remote)
 	if !remote || g.poll() {

@@ -67,8 +67,8 @@ func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	r := sim.NewRandom(s.Seed)
 	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
-		// After the fault, the store gets a request from every client at once, and the last client
-		// waits for s.Backlog. The fault and that wait together must stay below p.MaxOutage.
+		// After the fault, the store gets a request from every client at once, and needs the time
+		// s.Backlog() to serve them all. The fault and that time together must stay below p.MaxOutage.
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
 			plan = append(plan, fault.Fault{

@@ -67,8 +67,8 @@ type sharedProcess struct {
 	runs []*Live
 }
 
-// A process is retired when it has served too many clients or has grown too large, so that whatever
-// a library leaks for each client does not pile up.
+// Even a healthy process is retired when it has served too many clients or has grown too large, so
+// that whatever a library leaks for each client does not pile up.
 const (
 	// maxServed is the number of clients after which a process is retired.
 	maxServed = 128

@@ -249,8 +249,9 @@ func (s *session) canInject(f fault.Effect) error {
 }
 
 // measure takes the samples of one cell, and adds them to t. It sets up a batch of locks, makes the
-// holder fail, and repeats until there are enough samples or the time is up. The plan in the second
-// argument has the background faults.
+// holder fail, and repeats until there are enough samples, the time is up, or a lock is not taken
+// over in time. For NoFailure it calls watch instead. The plan in the second argument has the
+// background faults.
 //
 // A background partition recurs, in a period that is PartitionPeriod times as long as the partition.
 // Each batch fails in a different part of that period, so that some failures happen while the waiter
@@ -358,8 +359,9 @@ func (b *batch) kept() []bool {
 }
 
 // takeOver waits until the waiter has taken over the locks after a failure, and adds the time of
-// each failover to t. It then calls the function heal to end the failure. It returns the number of
-// locks that give no sample, because the holder had lost them before the failure.
+// each failover to t. A lock that is not taken over within b.limit is added as stuck. takeOver then
+// calls the function heal to end the failure. It returns the number of locks that give no sample,
+// because the holder had lost them before the failure.
 //
 // The first argument says which locks the holder still had just before the failure. The second is
 // the time of the failure.

@@ -40,7 +40,8 @@ type tally struct {
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
 	// remark becomes the cell's Remark. addCell replaces it if an operation was stuck, or if mutual
-	// exclusion could not be checked.
+	// exclusion could not be checked. Otherwise it appends partialRemark if the measurement was cut
+	// short.
 	remark string
 	// The field timed is how long the measurement took.
 	timed time.Duration

@@ -27,7 +27,7 @@ import (
 //
 //   - a history.OpRequest for each of the lock's requests that reached the server;
 //   - a history.OpClaim, which records a write of the lock's record, for each release (with TTL 0);
-//   - a history.OpClaim for each other write of a Kubernetes Lease that was not refused.
+//   - a history.OpClaim for each other write of the lock's Kubernetes Lease, unless it was refused.
 //
 // h is the history so far. It tells when each process started and worked.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
@@ -70,7 +70,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			}
 			events = append(events, claim)
 		case lease != nil && recorded && outcome != wire.Refused:
-			// A patch need not repeat the duration, in which case the previous duration still holds.
+			// Every write except a deletion gives the lease a duration. A patch need not state one, in
+			// which case the previous duration still holds.
 			if q.Deletes == nil {
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
@@ -252,9 +253,10 @@ func mentions(text, name string) bool {
 }
 
 // renewalInterval returns the longest gap between a client's requests for the lock while the client
-// worked. The arguments "began" and "last" are the times of its first and last unit of work. h has
-// the events that leaseEvents returned. The result is 0 if the client sent no such request while it
-// worked, and so was not seen to renew its lease.
+// worked. The time from the last such request to the end of the work is a gap too. The arguments
+// "began" and "last" are the times of its first and last unit of work. h has the events that
+// leaseEvents returned. The result is 0 if the client sent no such request while it worked, and so
+// was not seen to renew its lease.
 func renewalInterval(h history.Events, client int, began, last int64) history.Duration {
 	// The first interval counts from the request that took the lock. That is the client's last
 	// request before it began to work.

@@ -76,8 +76,8 @@ type group struct {
 	requests *classifier
 }
 
-// newGroup returns the group for the probe of s. It returns an error if the application cannot run on
-// the backend, or if a pattern or the probe is invalid.
+// newGroup returns the group for the probe of s. It returns an error if the application cannot run
+// on the backend, if --work is needed but missing, or if a pattern or the probe is invalid.
 func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	replicas, err := replica.NewGroup(app, s, Params)
 	if err != nil {

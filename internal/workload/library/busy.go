@@ -26,7 +26,8 @@ func (p *player) whileBusy(call func()) {
 		return
 	}
 	var delayed, returned atomic.Bool
-	// The delay is recorded in the history as a fault, because it may make a request time out.
+	// Inject records the delay in the history as a fault. The checker needs that to excuse a request
+	// that times out because of the delay.
 	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Trigger: fault.Trigger{Nth: 1}}, func() {
 		delayed.Store(true)
 		p.Notify()

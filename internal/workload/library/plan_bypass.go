@@ -23,7 +23,8 @@ import (
 )
 
 // checkProxied returns an error if the lock seems to reach its server without going through the
-// proxy. The argument "points" lists the requests that an acquire of a free lock sends.
+// proxy. The argument "points" lists the requests that an acquire of a free lock sends. Only a live
+// subject that opens its own connections and sends such requests is checked.
 //
 // It plays two probes. In one, the first request of the victim's acquire is held back, so the
 // contender must find the lock free. In the other, the last request is applied and only its reply is
@@ -69,10 +70,11 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 	return nil
 }
 
-// bypassed returns the error for a lock that seems to bypass the proxy.
+// bypassed handles a lock that seems to bypass the proxy. It normally returns a set-up error.
 func (e *planner) bypassed() error {
 	// A lock that has two holders even without faults can fail checkProxied although it uses the
-	// proxy. Return no error for such a lock, so that the two holders are reported.
+	// proxy. For such a lock, only mark the exploration as incomplete, so that the two holders are
+	// reported.
 	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
 		e.Incomplete = executor.ErrBypassed.Error()
 		return nil

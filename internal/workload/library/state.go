@@ -27,7 +27,8 @@ func status(a *executor.Acquisition) executor.Status {
 	return a.Status()
 }
 
-// waiting reports whether the acquire has not returned yet, or will be repeated.
+// waiting reports whether the acquire has not returned yet, or has failed and its client is about to
+// try again (see executor.Driver.Start and Acquisition.Persist).
 func waiting(a *executor.Acquisition) bool { return status(a).State == executor.Waiting }
 
 // holding reports whether the acquire was granted, and no release has begun. The lease may have
@@ -130,7 +131,8 @@ func (p *player) mustSignalLoss() bool {
 func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
 // hit reports whether the probe's first fault has hit the client. A fault of the store hits all
-// clients, and any other fault only the victim. The victim also counts as hit after any crash.
+// clients, and any other fault only the victim. The victim also counts as hit once it has crashed,
+// even by a call of the script.
 func (p *player) hit(client int) bool {
 	if client == victim {
 		return p.crashed || p.first.fired()
@@ -139,8 +141,9 @@ func (p *player) hit(client int) bool {
 }
 
 // scope returns whom the faults so far have hit: a client of the given acquires (ThisClient), only
-// another client (OtherClient), or nobody (NoFault). The checker's time limit for a call depends on
-// the scope. It is longest for ThisClient and shortest for NoFault.
+// another client (OtherClient), or nobody (NoFault). The delay that whileBusy injects counts as a
+// fault of the victim. The checker's time limit for a call depends on the scope. It is longest for
+// ThisClient and shortest for NoFault.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
@@ -159,8 +162,9 @@ func (p *player) victimTimeout() time.Duration {
 }
 
 // sessionAtRisk returns for how much longer the victim's session may still expire, after it missed
-// heartbeats during the fault. The result is 0 or less if there is no such risk. The risk matters
-// because the end of a session also ends leases that were granted after the fault.
+// heartbeats during the fault. The result is 0 or less if there is no such risk, as after a crash or
+// a fault of a clock. The risk matters because the end of a session also ends leases that were
+// granted after the fault.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {

@@ -111,8 +111,8 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 				// applied after it. It may be the release of an earlier grant, so give up.
 				return ""
 			}
-			// Any other write of the holder counts as a renewal, whatever its key, because a lock
-			// may write its heartbeats to a separate key.
+			// Any other write of the holder, except a removal, counts as a renewal, whatever its key,
+			// because a lock may write its heartbeats to a separate key.
 			end = max(end, w.Sent+lease)
 		case w.Key != key:
 			// The write does not concern this lock's record.

@@ -117,8 +117,11 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 }
 
 // Run plans the two probes that have no fault, calls planFaults to plan the probes that have one,
-// and runs them all. The argument "lease" is the ttl with which the probes are checked. It serves
-// only to estimate how long the probes will take.
+// and runs them all. If the replicas have failed even without a fault, it plans only the run e.Calm,
+// and marks the exploration as incomplete.
+//
+// The argument "lease" is the ttl with which the probes are checked. It serves only to estimate how
+// long the probes will take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
 	// Add the note on every return, because an exploration that ends early may still get a summary.
 	defer e.noteFailsIfHeld()
@@ -135,9 +138,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 		return err
 	}
 	e.adoptViolations()
-	// Estimate the duration. A probe lasts about as long as the run with the crash did. The probes
-	// are assumed to run in waves, in which each worker runs one probe. One more wave is added for
-	// the runs that confirm the findings.
+	// Estimate the duration. The length of one probe is derived from that of the run with the crash.
+	// The probes are assumed to run in waves, in which each worker runs one probe. One more wave is
+	// added for the runs that confirm the findings.
 	each := timing.ApplicationProbe(e.crash.Counters.Wall, limits.WorkLimit(e.Profile, lease))
 	probes := len(e.Selected())
 	workers := e.Workers(executor.Fresh)
@@ -178,7 +181,8 @@ func (e *Planner) adoptViolations() {
 }
 
 // AddSupported plans each of the given probes whose fault can be injected with this backend and its
-// protocol. It records the faults of the remaining probes as unsupported.
+// protocol. It records the faults of the remaining probes as unsupported. If the user has selected
+// probes (e.Only), it also plans those that the backend cannot inject.
 func (e *Planner) AddSupported(probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // cannot fail, because the measurement has used the backend
 	lacks, _ := world.Lacks(kind, e.Subject)                // after an error here, an unsupported probe is planned, and fails when played

@@ -143,9 +143,10 @@ func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 // length of tasks is then unknown.
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
-// missedTask reports whether the fault of a probe in the step Work came too late to interrupt a task,
-// in which case the probe gets the status executor.ProbeNotReached. It returns false if the tasks are
-// too short, because no repetition of the probe would do better.
+// missedTask reports whether the fault of a probe in the step Work came too late to interrupt a
+// task, in which case the probe gets the status executor.ProbeNotReached. It returns false for a
+// fault that is aimed at a request. It also returns false if the tasks are too short, because no
+// repetition of the probe would do better.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {

@@ -130,9 +130,9 @@ func (b *builder) add(i int, e *history.Event) error {
 	return nil
 }
 
-// addOfProbe handles an event that matters only in a probe (see history.Op.OfProbe). Some of these
-// events begin or end a call, such as a manual renewal or a reentrant acquire. Only those calls are
-// added to the index.
+// addOfProbe handles an event that matters only in a probe (see history.Op.OfProbe), and ignores it
+// in any other run. Some of these events begin, cancel or end a call, such as a manual renewal or a
+// reentrant acquire. Only those calls are added to the index.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
 	case !b.params.Kind.IsProbe():
@@ -165,9 +165,10 @@ func (b *builder) checkProcess(e *history.Event) error {
 	return nil
 }
 
-// checkGrant returns an error if e does not fit the grant that it names. An acquire must name a new
-// grant, and other events must name an existing grant of the same client and lock. g is the grant
-// with the ID e.Grant, or nil if there is no such grant yet.
+// checkGrant returns an error if e does not fit the grant that it names. An acquire must not name an
+// existing grant. Any other event that names a grant, except a crash, must name an existing grant of
+// the same client and lock. g is the grant with the ID e.Grant, or nil if there is no such grant
+// yet.
 func checkGrant(e *history.Event, g *Grant) error {
 	switch {
 	case e.Op == history.OpAcquire && g != nil:
@@ -261,8 +262,8 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
 		k.Canceled = k.From
 	}
-	// If this process made the client's latest close, the acquire must not wait at all. Its own
-	// invoke then counts as the moment of giving up.
+	// An acquire must not wait at all if its process made the client's latest close. Its own invoke
+	// then counts as the moment of giving up.
 	closes := b.closes[e.Client]
 	if e.Op == history.OpAcquire && len(closes) > 0 && b.Events[closes[len(closes)-1]].Process == e.Process {
 		k.GiveUpEvent = i
@@ -313,8 +314,8 @@ func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
-		// Make e the event that tells the acquire to stop waiting, unless an earlier give-up has
-		// told it so. An earlier close is replaced.
+		// If k is an acquire, make e the event that tells it to stop waiting, unless an earlier give-up
+		// has told it so. An earlier close is replaced.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}

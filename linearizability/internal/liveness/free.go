@@ -97,7 +97,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, last.To)
 	}
 
-	// A recent call that failed or was canceled may have left a lease behind.
+	// A recent call that failed or was canceled may have left a lease behind, unless it only repeated
+	// a release. The result is then notAtAll, unless the loop below finds only brief faults to blame.
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])

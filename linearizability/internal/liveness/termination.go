@@ -44,7 +44,8 @@ func callReturns(p *timeline.Pass) {
 }
 
 // callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the
-// end of the lease explains the error.
+// end of the lease explains the error. It also checks that a blocking acquire waits before it gives
+// up.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {

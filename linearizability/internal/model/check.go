@@ -127,7 +127,7 @@ func byPosition(a, b *Hold) int {
 }
 
 // The function lasting returns the holds that still matter at the given time, chiefly those that may
-// last until then. Its input must be sorted by position.
+// last until then. It never returns a report. Its input must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	// The last writer that was granted before that time is always kept, because later tokens must
 	// exceed its token.

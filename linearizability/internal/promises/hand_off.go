@@ -37,8 +37,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// Leave out the stalls of the host that are too short to make a request fail. They only extend
-		// deadlines. In a history without request counts, p.Disturbed has the longer stalls.
+		// A short stall of the host extends a time limit, but cannot make a request fail. So keep only
+		// the long stalls, which p.Disturbed includes. This applies only to a history that does not
+		// record how many requests each call sent. In other histories, every stall stays in f.faults.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -195,15 +196,18 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	// much later.
 	from := g.Sent
 	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
-		// A client that gets prompt replies learns of its grant at once.
+		// A client that gets prompt replies learns of its grant within f.limit. A waiter's time limit
+		// already allows for that delay, so the lock may count as free until the acquire returns.
 		from = g.Acquire.To
 	}
 	// A successful release frees the lock. But some locks report success even if the request did not
 	// reach the store (ReleaseProvesNothing). Their release counts only if no fault can have hit it.
 	freed := g.Release.Succeeded() &&
 		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
-	// Do not rely on the release if the client may have acquired the same lease twice without knowing.
-	// Such a lease may need more than one release.
+	// Do not rely on the release if two doubts come together. The acquire may have been given a lease
+	// that its client already had (Reacquired), and tampering or another call of the client may have
+	// ended that lease before the release (MayEndEarly). The lock may then stay taken after the
+	// release.
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Span{From: from, To: g.Release.ReturnedAt()}
 	}
@@ -252,11 +256,12 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	// lock.
 	from := t.From
 	if f.undisturbed(t.Client, t.From, t.Finished) && (!t.Returned() || f.x.measured(t.Ended)) {
-		// An undisturbed client learns of a grant within f.limit. This client learned of none, so the
-		// acquire can have taken the lock only in its last f.limit.
+		// A client that gets prompt replies learns of a grant within f.limit. This client learned of
+		// none, so the acquire can have taken the lock only in its last f.limit.
 		from = max(t.From, t.Finished-f.limit)
 	}
-	// A client that keeps running undisturbed has f.limit to free what it may have taken.
+	// A client that keeps running and gets prompt replies has f.limit after the call's return to free
+	// what it may have taken. A revived attempt has no such limit.
 	released := t.Finished + f.limit
 	if t.Returned() && !t.Revived && f.x.measured(t.Ended) &&
 		f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
@@ -264,7 +269,8 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	}
 	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or until
 	// a writer takes the lock over. A write of the acquire may still reach the store for as long as
-	// the client is disturbed. So a takeover counts only if it comes after that.
+	// the client is disturbed. So a takeover counts only once the client has run undisturbed for
+	// f.limit after the call.
 	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }

@@ -38,8 +38,9 @@ func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff +
 //
 // The result is index.Never if the client cannot be relied on to withdraw t.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
-	// There is no time limit without both promises. Nor is there one for an acquire that never
-	// returned, for a revived attempt, or for an acquire during which the server was slow.
+	// There is no time limit unless the lock promises both Withdraws and HandOff. Nor is there one for
+	// an acquire that never returned, for a revived attempt, or for an acquire during which the server
+	// was slow.
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}

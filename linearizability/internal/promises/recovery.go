@@ -114,8 +114,9 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	return slices.Compact(times)
 }
 
-// The method recovered returns the parts of the holds that must not overlap. Each part lies between
-// the deadline after an incident and the next incident.
+// The method recovered returns the parts of the holds that must not overlap. Overlaps are allowed
+// for the given limit after each incident. Each part lies between the end of that limit and the next
+// incident.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
 		from := h.From
@@ -129,9 +130,9 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 				// The hold is empty, or has no part between this incident and the next.
 				continue
 			}
-			// The deadline is the incident plus the limit, or later if the holder was paused.
+			// The variable due is when the limit ends. Pauses of the holder and stalls postpone that.
 			due := x.Deadline(h.Client, incident, limit)
-			// A hold that began before the deadline is tallied as exempt.
+			// A hold that began before the limit ended is tallied as exempt.
 			switch {
 			case from < incident+limit:
 				why = index.ExemptTampered

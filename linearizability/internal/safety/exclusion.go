@@ -32,8 +32,8 @@ var exclusionRules = []timeline.Rule{
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
 // linearizability checker Porcupine about the holds as they were recorded. If the holds overlap, it
-// ends each hold at its excuse, and asks again. An overlap that remains is a violation, and an
-// overlap that disappears is a limitation.
+// ends each hold at its excuse, and asks again with ExcusingModel. An overlap that remains is a
+// violation, and an overlap that disappears is a limitation.
 func MutualExclusion(p *timeline.Pass) {
 	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
 	for lock := range p.Holds {
@@ -53,7 +53,8 @@ func MutualExclusion(p *timeline.Pass) {
 		if overlap == nil {
 			continue
 		}
-		// A lock that promises FencedOnly has declared that its holds may overlap.
+		// A lock that promises FencedOnly has declared that its holds may overlap, so even an unexcused
+		// overlap is only a limitation.
 		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
 			p.Symptoms = append(p.Symptoms, describeOverlap(p, unexcused))
 			count += max(1, excess)
@@ -393,7 +394,8 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 }
 
 // noStaleRenewal checks that a renewal fails if another client has taken the lock over before the
-// renewal began. A success would tell the former holder that it had had the lock all along.
+// renewal began. A success would tell the former holder that it had had the lock all along. A
+// success is allowed if the client may have got the lock back; see mayHaveRegained.
 func noStaleRenewal(p *timeline.Pass) {
 	for _, g := range p.Index.Grants {
 		h := g.Holds[0]
@@ -415,7 +417,8 @@ func noStaleRenewal(p *timeline.Pass) {
 }
 
 // mayHaveRegained reports whether the lock's record may, by the given time, again show the client of
-// h as the holder. That is so if the client has acquired or reentered the lock in the meantime.
+// h as the holder. That is so if the client has acquired or reentered the lock in the meantime, or
+// after tampering in a random run.
 func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil

@@ -114,8 +114,9 @@ func (t *Timeline) readWork() {
 	}
 }
 
-// WithStalls returns a copy of t in which the recorded stalls of the host extend every deadline. It
-// builds a new index, because package linearizability builds the original index without the stalls.
+// WithStalls returns a copy of t in which the recorded stalls of the host extend every time limit.
+// It builds a new index, because package linearizability builds the original index without the
+// stalls.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated

@@ -173,8 +173,8 @@ type Distribution struct {
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median
 	Value    int64   `json:"value"`
-	// Low and High bound the 95% confidence interval of Value. Both are 0 if there are so few samples
-	// that the interval would be the whole range from Min to Max.
+	// Low and High bound the 95% confidence interval of Value. Both are 0 if the samples suffice only
+	// for the widest possible interval, from Min to Max.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
