@@ -45,7 +45,8 @@ type Driver struct {
 	faults sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	// healed is the time by which the faults of the plan are over. It is 0 until PlayPlan has run.
+	// healed is the time by which the faults of the scenario's plan are over. It is 0 until
+	// PlayPlan has run.
 	healed time.Duration
 }
 
@@ -86,9 +87,10 @@ func (d *Driver) Go(f func()) (join func()) { return d.rt.Go(f) }
 // Sleep waits for the duration t. It returns false if the run ends first.
 func (d *Driver) Sleep(t time.Duration) bool { return d.rt.Sleep(d.ctx, t) == nil }
 
-// Until waits until done() is true, and reports whether that happened within the given limit. Until
-// does not poll. It tests the condition again whenever an Acquisition changes or Notify is called.
-// In a probe, it also does so whenever a request is sent, delivered or answered.
+// Until waits until done() is true, and reports whether that happened within the given limit and
+// before the run ended. Until does not poll. It tests the condition again whenever an Acquisition
+// changes or Notify is called. In a probe, it also does so whenever a request is sent, delivered or
+// answered.
 func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 	for deadline := d.Now() + limit; ; {
 		// Get the signal before testing the condition. A change just after the test then still ends
@@ -167,7 +169,7 @@ func (d *Driver) SendsRequests() bool {
 }
 
 // Log returns all requests that the clients have sent since the given time, in the order of
-// sending.
+// sending. It returns nil unless SendsRequests is true.
 func (d *Driver) Log(since time.Duration) []wire.Request {
 	if !d.SendsRequests() {
 		return nil

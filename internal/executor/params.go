@@ -103,8 +103,8 @@ func (r *Result) allowForVariant() {
 	}
 
 	// The rest of the function tells the checker how long round trips to the store take, and when
-	// the store was out of reach. Only a random run needs that, and only if the lock has a promise
-	// about round trips.
+	// the store was out of reach. A probe does not need that, and another run needs it only if the
+	// lock has a promise about round trips.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -135,8 +135,8 @@ func (r *Result) setDisturbed(external bool) {
 		}
 	}
 	if len(p.Disturbed) == 0 {
-		// To the checker, an empty list means that all clients were disturbed until HealAt. A list
-		// with one empty interval says that no client was disturbed.
+		// To the checker, an empty list means that all clients were disturbed until one ttl after
+		// HealAt. A list with one empty interval says that no client was disturbed.
 		p.Disturbed = []history.Interval{{Client: history.AllClients}}
 	}
 	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
@@ -176,9 +176,10 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 
 // untilConnected returns the intervals of p.Disturbed, extended for a subject that opens its own
 // connections. Such a subject has its own timeouts and backoff, so the executor cannot know how
-// long the subject needs to recover. Instead, after each start and after each fault, a client
-// counts as disturbed until it has reached the store. A client has reached the store once it is
-// granted the lock, is told that the lock is held, or renews a lease.
+// long the subject needs to recover. Instead, after each start, close and fault, a client counts as
+// disturbed until it has reached the store. A client has reached the store once it is granted the
+// lock, is told that the lock is held, or renews a lease. An acquire that reaches its wait limit
+// does not count.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
 	// The slice causes lists the intervals after which a client may have to connect. The first
 	// interval is the start of the run, for all clients. The loop below adds an interval for each

@@ -66,9 +66,9 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	// List the intervals in which a client may have been cut off from the store, so that the
 	// checker excuses slow calls in those intervals.
 	//
-	// A subject that uses a lock.Store on a real server needs no list. Its calls are recorded with
-	// a count of their requests. If the server has recently failed to answer, the count is left
-	// out, and the checker excuses a call without a count.
+	// A subject that uses a lock.Store on a real server needs no such list. Its calls are recorded
+	// with a count of their requests. If the server has recently failed to answer, the count is
+	// left out, and the checker excuses a call without a count.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
@@ -146,7 +146,8 @@ func (d *Driver) maskDetails(h history.Events) {
 }
 
 // completeProbe adds to r what the checker needs only for a probe: the request timeout, an event
-// for each request, and events for the times in which a real server did not respond.
+// for each request, and events for the times in which a real server did not respond. It adds
+// nothing for an application.
 func (d *Driver) completeProbe(r *Result, locks []string, stuck bool) {
 	if d.subject.Application != nil {
 		// Some requests of an application have nothing to do with its lock. Only the generator
@@ -199,7 +200,8 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 // These server stalls are unrelated to the stalls of the host.
 //
 // The sign of a server stall is that a request waited at the server for longer than the clients'
-// timeout, and that no later request was answered meanwhile.
+// timeout, and that no later request was answered meanwhile. Requests that the server may hold back
+// on purpose do not count; see waitsAt.
 //
 // Despite its name, the last argument is true for every external subject, including a program.
 func serverStalls(r *Result, library bool) (h history.Events) {
@@ -210,8 +212,8 @@ func serverStalls(r *Result, library bool) (h history.Events) {
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !library {
 			// The request was never answered. Every request of a lock.Store needs a reply, so count
-			// this one as having just timed out. An external subject is different: it may send
-			// requests that need no reply.
+			// this one as having just timed out. That is not done for an external subject, which
+			// may send requests that need no reply.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
 		// If the server answered a later request in that time, a server stall can have begun only

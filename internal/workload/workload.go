@@ -102,7 +102,7 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 }
 
 // Grouping treats two violations with the same symptom as one problem if they are blamed on the
-// same call.
+// same call; see Mechanism.SameCall.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The

@@ -134,7 +134,8 @@ var ErrReleasedByClose = errors.New("closing the client has released the lease")
 
 // beginAcquire records the invoke of an acquire, and prepares the call without making it. It
 // returns nil if the client has no locker because a close is in progress. Otherwise the result's
-// cleanup function must be called when the acquire has returned.
+// cleanup function must be called when the acquire has returned. Nothing is recorded if the result
+// is nil or the client has crashed.
 func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	c := t.c
 	a := &acquireCall{t: t, options: s.Options, event: history.Event{Client: c.index, Lock: s.Lock, Op: history.OpAcquire}}
@@ -168,7 +169,7 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 // on the acquire. In each case the history gets an OpGiveUp event.
 //
 //   - If s.Began is set, it receives a function with which the caller can cancel a.ctx at any time.
-//   - After s.GiveUpAfter, a timer cancels a.ctx.
+//   - After s.GiveUpAfter, a timer cancels a.ctx. With s.GiveUpAtWrite, the timer may fire sooner.
 //   - After s.WaitLimit, the lock should return by itself. Not every lock supports a wait limit, so
 //     the timer also cancels a.ctx, but only after a further Settings.RequestTimeout.
 //
@@ -285,8 +286,8 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	if !c.dead {
 		g.from = c.run.add(e)
 		// Later polls ignore any state of the lease from before g.lastPoll. Leave that field unset
-		// for a remote lease, because the program wrote its first report before g.from, and that
-		// report must not be ignored.
+		// for a program's lease (subjects.Remote), because the program wrote its first report
+		// before g.from, and that report must not be ignored.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -323,7 +324,7 @@ func (a *acquireCall) failed(err error) {
 	if isHeld || lock.Definite(err) {
 		e.Phase = history.Fail
 		// The lock claims that the acquire certainly failed. Tell the checker if the store may
-		// nevertheless have applied a write of this acquire.
+		// nevertheless have applied a write of this acquire, which may have taken the lock.
 		e.Unsure = a.requests.inDoubt.Load()
 	}
 	if isHeld {

@@ -94,8 +94,8 @@ type hold struct {
 	// is the time of the program's report; see leaseSnapshot.at.
 	lastPoll time.Duration
 	// confirmed keeps Refresh from recording the same answer twice. Refresh asks a program whether
-	// its lease is valid. This field is the time at which the last question began whose answer
-	// "valid" was recorded (subjects.Report.Confirmed).
+	// its lease is valid. This field is the start of the last such question that was recorded with
+	// the answer "valid" (subjects.Report.Confirmed).
 	confirmed time.Duration
 	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
 	// again.
@@ -124,7 +124,7 @@ type renewalState struct {
 	start time.Duration
 	// requestsBefore is the count in Grant.requests when the first of the running renewals began.
 	requestsBefore int32
-	// reportedAt is the true time of the latest renewal event of a remote lease.
+	// reportedAt is the true time of the latest renewal event of a program's lease.
 	reportedAt time.Duration
 }
 
@@ -227,7 +227,8 @@ func (c *Client) liveGrants() []*Grant {
 // must be held.
 func (g *Grant) forgetIfDone() {
 	// A grant is over when its release has returned. An abandoned grant is never released, so it is
-	// over when the lock has reported the lease as lost.
+	// over when the lock has reported the lease as lost. Even then, a renewal that is still running
+	// has yet to record its return.
 	over := g.release.returned || g.abandoned && g.ended
 	if over && g.renewal.running == 0 {
 		delete(g.c.grants, g.lease)

@@ -86,8 +86,8 @@ func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 // successful downgrade.
 func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// A grant has at most one inner lease. The grant can have one already if the caller canceled an
-	// earlier reentry, but that reentry succeeded anyway.
+	// A grant has at most one inner lease, so skip the reentry if it has one already. That happens
+	// if the caller canceled an earlier reentry, but that reentry succeeded anyway.
 	if s.Op == history.OpReenter && g.inner != nil {
 		return nil, nil
 	}

@@ -66,7 +66,7 @@ func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32
 
 // release releases g, and records the call. If a close of the locker has already released g, this
 // method still calls the lease's Release, as a user's deferred call would. That second release is
-// not recorded.
+// not recorded. If the client has crashed, the method does nothing.
 func (t *Thread) release(ctx context.Context, g *Grant) error {
 	c := t.c
 	recorded := g.beginRelease(g.event.Process)
@@ -114,8 +114,8 @@ func (g *Grant) abandon() {
 
 // close closes the client's locker, even if other threads are using it, and opens a new locker. If
 // Role.ExitAfterClose is set, the process exits instead of opening a new locker, and restarts after
-// the given downtime. The method does nothing if the locker has no Close method, or is being closed
-// already.
+// the given downtime. The method does nothing if the client has crashed, or if the locker has no
+// Close method or is being closed already.
 //
 // Closing a locker releases all its leases, but does not say which of those releases succeeded. So
 // each release is recorded with an unknown outcome.
@@ -178,8 +178,9 @@ func (c *Client) reopen() {
 	}
 }
 
-// exit crashes the client's process, which the world starts again after downtime. It blocks until
-// the process has been killed, so that the calling thread makes no further calls.
+// exit crashes the client's process, which the world starts again after the given downtime. The
+// method blocks until the process has been killed, so that the calling thread makes no further
+// calls.
 func (c *Client) exit(downtime time.Duration) {
 	c.m.Crash(downtime)
 	_ = c.rt.Sleep(context.Background(), world.Forever)

@@ -78,7 +78,8 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 		// To offset the wall clock, it is enough that the program can set that one clock.
 		return nil
 	case wall && p.WallClockErr != nil:
-		// Otherwise libfaketime may be able to offset the wall clock from outside.
+		// The program cannot set its wall clock, but libfaketime may be able to offset that clock
+		// from outside.
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

@@ -129,7 +129,7 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RevivesWriters = a.RevivesWriters || b.RevivesWriters
 	a.HandOffRoundTrips = max(a.HandOffRoundTrips, b.HandOffRoundTrips)
 	a.DeadWaiters = max(a.DeadWaiters, b.DeadWaiters)
-	// HandOffRoundTrips and DeadWaiters only extend the limit HandOff, so they mean nothing without
+	// HandOffRoundTrips and DeadWaiters extend the limit HandOff, so they are dropped together with
 	// that limit.
 	if a.HandOff == 0 {
 		a.HandOffRoundTrips = 0

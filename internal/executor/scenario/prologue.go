@@ -28,9 +28,9 @@ type Prologue struct {
 	// HoldFor is the length of the long hold, including the time for which c0 is cut off. c0 stops
 	// using the lock earlier if its lease ends. The fault that cuts c0 off is in Scenario.Plan.
 	HoldFor Duration `json:"hold_for"`
-	// ReleaseFor is the length of a period without faults after the long hold. If the lease of c0
-	// has ended, c0 releases it during this period, while another client holds the lock. If
-	// ReleaseFor is zero, c0 releases as soon as its lease ends.
+	// ReleaseFor is the length of a time without faults after the long hold. If the lease of c0 has
+	// ended, c0 releases it during this time, while another client holds the lock. If ReleaseFor is
+	// zero, c0 releases as soon as its lease ends.
 	ReleaseFor Duration `json:"release_for,omitzero"`
 }
 

@@ -157,7 +157,8 @@ func (p Probe) Validate() error {
 }
 
 // validateFault returns an error if the fault f or its reaction r is invalid. The zero Fault is
-// valid. The index (see Point.Index) must be positive if f fires at a request, and 0 otherwise.
+// valid. Any other fault must hit the victim or the store. The index (see Point.Index) must be
+// positive if f fires at a request, and 0 otherwise.
 func validateFault(f fault.Fault, index int, r Reaction) error {
 	switch {
 	case !r.Valid():

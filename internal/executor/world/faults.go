@@ -21,9 +21,9 @@ import (
 // returns the kinds of faults that the run is to inject.
 //
 // In the flag, the word "all" or the name of a group stands for several kinds. Of those, LiveKinds
-// selects only the kinds that can be injected in this run. The others are its second result, so
-// that a report can say what was not tested. A kind that the flag names explicitly is always
-// selected.
+// selects only the kinds that can be injected in this run. The kinds that it leaves out are its
+// second result, so that a report can say what was not tested. A kind that the flag names
+// explicitly is always selected.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	lacks, err := Lacks(k, subject)
 	if err != nil {

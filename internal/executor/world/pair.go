@@ -23,8 +23,8 @@ import (
 // are left out.
 //
 // Pair returns an error if the two subjects cannot share a run, for example because only one of
-// them is a program. Their contracts and promises depend on the lease settings, so those are
-// compared only later, by the pair's ValidateSettings function.
+// them is a program. Pair does not compare their contracts and promises, which depend on the lease
+// settings. That is done later, by the pair's ValidateSettings function.
 func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 	switch {
 	case a.UsesOracle || b.UsesOracle:
@@ -97,8 +97,8 @@ func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 
 // commonPromises returns the promises against which a run of two locks is checked. If p and q
 // differ at all, only the basic safety promises remain. These are the number of holders,
-// FencedOnly, Tokens and ShortestLease. The remaining promises cannot be combined one by one,
-// because the meaning of one may depend on another.
+// FencedOnly, Tokens and ShortestLease. The other promises are dropped. They cannot be combined one
+// by one, because the meaning of one may depend on another.
 func commonPromises(p, q history.Promises) history.Promises {
 	if p == q {
 		return p

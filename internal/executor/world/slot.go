@@ -168,8 +168,8 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 	return nil
 }
 
-// restart undoes one call of crash. If no other crash is still in effect, restart connects and
-// boots a new incarnation. If the incarnation cannot connect, the run fails.
+// restart undoes one call of crash. If no other crash is still in effect and the run has not ended,
+// restart connects and boots a new incarnation. If the incarnation cannot connect, the run fails.
 func (s *slot) restart() {
 	s.mu.Lock()
 	s.down--
@@ -202,7 +202,8 @@ func (s *slot) install(in *incarnation) bool {
 	return true
 }
 
-// boot creates the incarnation's Client and starts it, unless the incarnation has already ended.
+// boot creates the incarnation's Client and starts it, unless the incarnation has already ended. If
+// the Client cannot be created, the run fails.
 func (in *incarnation) boot() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -258,8 +259,8 @@ func (in *incarnation) end(crashed bool) {
 	// Kill a child process before closing the endpoints, so that its connections end as they would
 	// in a real crash without a proxy.
 	seat := in.killProgram()
-	// Cut the connections before the subject learns that its incarnation has ended. The subject
-	// could otherwise log out and free its lock, which a crashed client cannot do.
+	// Cut the connections before the calls below tell the subject that its incarnation has ended.
+	// The subject could otherwise log out and free its lock, which a crashed client cannot do.
 	for _, e := range in.endpoints {
 		e.Close()
 	}

@@ -102,7 +102,8 @@ func (c AcquireConfig) Validate() error {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
 		// At a fixed rate, the samples are taken within Samples/rate seconds. That must be at least
-		// the time from one recurring partition to the next, or no sample might meet one.
+		// the time from one recurring partition to the next, or all samples might fall between two
+		// partitions.
 		for _, f := range c.Faults {
 			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
 				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s",
@@ -228,7 +229,8 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	return b.finish(ctx, err, acquireAnswer(b.Cells))
 }
 
-// acquireAnswer sums up the result, with a sentence about the first case that was measured.
+// acquireAnswer sums up the result, with a sentence about the first case that was measured, and
+// perhaps another about HandOff.
 func acquireAnswer(cells []result.Cell) string {
 	if len(cells) == 0 {
 		return ""
@@ -375,7 +377,8 @@ type turn struct {
 // a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
 // Unless the row has a fixed rate, prepare stops after half of a.duration, and so may return fewer
-// turns. It returns at least two.
+// turns. It returns at least two. It returns an error if the first use of a lock has failed three
+// times.
 func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
@@ -398,8 +401,8 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 }
 
 // countRequests makes the acquire of turn x, and adds to t a metric with the number of requests
-// that the client sent until the grant. No other acquire may be in progress, because its requests
-// would be counted too.
+// that the client sent until the grant, unless that number is 0. No other acquire may be in
+// progress, because its requests would be counted too.
 func (a *acquirer) countRequests(x turn, t *tally) {
 	from := a.Now()
 	times, _ := a.cycle(x.client, x.lock, a.limit)
@@ -438,7 +441,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)
 	} else {
-		// If there is a recurring partition, spread the acquires over at least one of its periods.
+		// If there is a recurring partition, spread the acquires over at least the time from one
+		// partition to the next, which ends at w.least.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
 	stopBaseline, err := a.startBaseline(r, interval)
@@ -460,9 +464,9 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 		join()
 	}
 
-	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline).
-	// The ratio is taken separately for each tenth of the samples. It thus compares acquires and
-	// writes from about the same time, even if the host's speed changes.
+	// Unless an acquire got stuck, report the time of an acquire as a multiple of the time of a raw
+	// write (see startBaseline). The ratio is taken separately for each tenth of the samples. It
+	// thus compares acquires and writes from about the same time, even if the host's speed changes.
 	writes := roundMedians(stopBaseline())
 	acquires := roundMedians(t.samples)
 	if writes != nil && acquires != nil && t.stuck == 0 {

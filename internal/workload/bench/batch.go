@@ -100,9 +100,10 @@ func (b *batch) keepsAll() bool {
 	return !lost.Load() && !b.taken()
 }
 
-// end cancels or releases all acquisitions of the batch, and replaces the holder if it has crashed
-// or was harmed. It then checks the history of the locks for mutual exclusion, and records the
-// outcome in t. It returns the number of overlaps, which are times when both clients held a lock.
+// end cancels or releases the waiter's acquisitions. It replaces the holder if that client has
+// crashed or was harmed, and otherwise releases the holder's locks. It then checks the history of
+// the locks for mutual exclusion, and records the outcome in t. It returns the number of overlaps,
+// which are times when both clients held a lock.
 func (b *batch) end(t *tally) (overlaps int, err error) {
 	b.each(len(b.locks), func(i int) {
 		if b.awaited[i] == nil {
@@ -133,7 +134,8 @@ var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fa
 
 // beginAtRequest starts an outage of the holder at the request that the trigger picks. A holder
 // that has all its locks sends only renewals, so the caller can time the outage relative to a
-// renewal.
+// renewal. If the trigger is not supported, or does not fire within a ttl, the outage begins
+// without it.
 //
 // beginAtRequest returns once the outage has begun. It returns a function that ends the outage, and
 // the time at which the outage began.
@@ -152,8 +154,8 @@ func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func(
 	}
 	endPlain := func() error { return nil }
 	endTargeted, err := b.Inject(targeted, func() {
-		// If only the substitute has fired, start the real outage in this callback. Any later, the
-		// holder's retry of the request could get through.
+		// If only the substitute has fired, start the real outage in this callback. If the outage
+		// began any later, the holder's retry of the request could get through.
 		if targeted.Effect != outage {
 			endPlain, plainErr = b.inject(plain, nil)
 		}
@@ -188,7 +190,7 @@ const maxRounding = 4
 
 // renews reports whether the lock renews its leases. It finds out by leaving a holder undisturbed
 // for longer than one ttl, and seeing whether a waiter gets the lock. An overlap of the holder and
-// the waiter is normally recorded in t.
+// the waiter is recorded in t, unless the holder could not know that its lease had ended.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {

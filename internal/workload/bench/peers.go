@@ -45,7 +45,8 @@ const (
 	DefaultPeersSamples = 2 * roundSamples
 	// roundSamples is the greatest number of samples that one round takes for each lock and case.
 	roundSamples = 100
-	// roundDuration is the time after which a case ends even if samples are missing.
+	// roundDuration is the time after which a round stops measuring a case, even if samples are
+	// missing.
 	roundDuration = 2 * time.Second
 	// roundFailovers is how many failovers are timed for each lock, for each round of acquires. The
 	// failovers themselves are not part of the rounds, and are all measured after the last one.
@@ -239,8 +240,9 @@ func compare(cells []result.Cell, names []string) string {
 }
 
 // compareCell compares the median of c with the median of the reference cell. It returns an outcome
-// such as result.Faster, or "" if either cell has no median. It also adds the ratio of the medians
-// to the metrics of c, and makes the outcome the remark of c if c has none yet.
+// such as result.Faster, or "" if either cell has no median. The outcome becomes the remark of c if
+// c has none yet. Unless the host was overloaded, the ratio of the medians is added to the metrics
+// of c.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := c.Distribution().Quantile(0.5)
 	r, refOK := reference.Distribution().Quantile(0.5)

@@ -234,7 +234,7 @@ func byTTL(a, b *setting) int { return cmp.Compare(a.ttl, b.ttl) }
 
 // measureSeries measures the lock with the renewal interval r and several ttls. It uses
 // TuneConfig.TTLs if that list is not empty. Otherwise, each measurement leads to a guess at the
-// next ttl.
+// next ttl, for at most maxGuesses guesses.
 func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	var m series
 	ttls := slices.Clone(t.c.TTLs)
@@ -265,7 +265,8 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 }
 
 // measure measures the setting of target, adds it to t.measured, and returns it. If the setting has
-// been measured before, measure returns the earlier measurement.
+// been measured before, measure returns the earlier measurement. It is an error if a waiter never
+// got its lock, because the lock then seems to ignore its ttl.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
 	// After the loop, known is the setting that was measured last, or nil if there is none.
@@ -377,7 +378,8 @@ func (m series) broken() bool {
 }
 
 // checkTTL returns an error if the failover times show that the lock does not use the ttl that it
-// is given. Choosing a ttl for such a lock would be pointless.
+// is given. Choosing a ttl for such a lock would be pointless. It returns nil if m is broken, or if
+// the failover time of the first or the last setting is unknown.
 func (m series) checkTTL(t Target) error {
 	first, last := m[0], m[len(m)-1]
 	short, long := first.slowest(), last.slowest()
@@ -391,8 +393,8 @@ func (m series) checkTTL(t Target) error {
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
 	case long < last.ttl/2 && last.partition().skipped == nil:
 		// Failover is too fast for the ttl. That is evidence only if a partition could be injected.
-		// Without one, the holder is just crashed, which closes its connections and rightly frees
-		// some kinds of lock at once.
+		// Without a partition, the holder is just crashed, which closes its connections and rightly
+		// frees some kinds of lock at once.
 		evidence = fmt.Sprintf("only %s with ttl %s", duration(long), last.ttl)
 	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3:
 		// A longer ttl should lengthen failover by the same amount, but failover grew by less than
@@ -443,7 +445,8 @@ func (s *setting) meets(n result.Needs) bool {
 
 // worthRenewingMore reports whether Tune should try more frequent renewals, which let a holder
 // survive a longer outage. That can help only if the user has set Needs.Survive, and no setting
-// meets the needs yet.
+// meets the needs yet. The survivable outage must also be known, and the lock must not be broken
+// (see series.broken).
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()

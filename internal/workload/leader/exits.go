@@ -107,7 +107,7 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
 			// If the rejected request was an attempt at work, the process failed in its work, and
-			// not in taking the lock. That goes for the SQL errors below too.
+			// not in taking the lock. The cases below apply the same test to SQL errors.
 			return c.Attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 			// The request succeeded, or its error merely follows from an earlier error. Look further
@@ -137,10 +137,10 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 
-// wasRefusedLock reports whether the process l failed, before any work, because the store refused its
-// last request for a lock or a lease. Unlike heldOut, it does not look for a holder that ran at the
-// same time. The refusal is evidence enough. Besides, the holder may have exited already and left its
-// lease behind.
+// wasRefusedLock reports whether the process l failed, before any work, because the store refused
+// its last request for a lock or a lease. Its requests must show no other cause. Unlike heldOut,
+// this method does not look for a holder that ran at the same time. The refusal is evidence enough.
+// Besides, the holder may have exited already and left its lease behind.
 func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
@@ -150,8 +150,10 @@ func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	return false
 }
 
-// failsIfHeld reports whether the first run shows that the application exits with an error when
-// another replica holds the lock. A held lock must be able to explain every failure in the run.
+// failsIfHeld reports whether the application exits with an error when another replica holds the
+// lock. It judges by the first run, which measures the application. A held lock must be able to
+// explain every failure in that run. The argument job says whether a replica exits when it has done
+// its work.
 func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job bool) bool {
 	all := lifetimes(h)
 	var failed bool    // a process has failed while the lock was held

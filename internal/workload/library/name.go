@@ -30,9 +30,9 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 }
 
 // Grouping treats two violations with the same symptom as one problem if they are blamed on the
-// same call.
+// same call; see workload.Mechanism.SameCall.
 func (Workload) Grouping() workload.Grouping {
-	// These two steps of the recovery count as one call, because in both the victim acquires its
+	// The steps StepRetry and StepReuse count as one call, because in both the victim acquires its
 	// next lease after the fault.
 	nextLease := func(m workload.Mechanism) bool { return m.Call == script.StepRetry || m.Call == script.StepReuse }
 	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
@@ -124,7 +124,8 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 
 // followsLateRelease reports whether the exclusive hold that is current at the given time has been
 // exposed to a late release. A late release is the successful release of an earlier lease that had
-// already expired. It counts if it came after the hold began, and before the given time.
+// already expired. Such a release counts if it came after the hold began, and before the given
+// time.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
 	expired := map[int64]bool{} // by grant

@@ -27,8 +27,9 @@ func mayBeFollowed(p script.Probe) bool {
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether x may be a parent. x must have run without a violation, because its
-// follow-ups would only repeat that violation.
+// followsUp reports whether x may be a parent. x must be selected, and mayBeFollowed must accept
+// it. It must also have run without a violation, because its follow-ups would only repeat that
+// violation.
 func followsUp(x workload.Planned) bool {
 	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
 	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
@@ -37,7 +38,8 @@ func followsUp(x workload.Planned) bool {
 // parents returns the probes from which follow-ups are derived. The order matters. If several
 // parents leave the clients in the same state, or cause the same new request, only the first of
 // them gets the follow-ups for it. The probes in which the victim retries its call come last,
-// because the retry may have cleared what the fault left behind.
+// because the retry may have cleared what the fault left behind. Probes that passed by chance are
+// left out.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
 	retries := func(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
@@ -51,9 +53,10 @@ func (e *planner) passedByChance(p script.Probe) bool {
 	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
 		return false
 	}
-	// If the reply is delayed instead, the server always applies the request. If that probe has a
-	// violation, p was only lucky. Whichever follow-ups of p lost the race would report the same
-	// bug again, under names that change from one exploration to the next.
+	// Look at the probe that delays the reply instead, in which the server always applies the
+	// request. If that probe has a violation, p was only lucky. Whichever follow-ups of p lost the
+	// race would report the same bug again, under names that change from one exploration to the
+	// next.
 	p.Fault.Effect = fault.DelayReply
 	applied := e.Find(p.Name())
 	return applied != nil && applied.Is(executor.ProbeViolation)
@@ -97,7 +100,7 @@ func (e *planner) planContinuations(all bool) {
 
 // planSecondFaults plans probes with two faults. The second fault is aimed at a request that the
 // victim sends only after a first fault. Such a request is a retry, or has an operation (such as
-// GET or DEL) that no run without faults has. planSecondFaults also plans the probes that
+// GET or DEL) that occurs in none of the samples. planSecondFaults also plans the probes that
 // cutsAfterMiscount returns.
 //
 // A crash gets no second fault, because the requests that follow it are those with which the new
@@ -119,7 +122,8 @@ func (e *planner) planSecondFaults() {
 }
 
 // planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
-// the requests of r that are new, which means that e.covered does not list their kind yet.
+// the requests that the victim sent after the first fault began, and that are new. A request is new
+// if e.covered does not list its kind yet.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)

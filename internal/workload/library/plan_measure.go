@@ -42,7 +42,8 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 }
 
 // measure sets the profile. It measures the length of the lease first, because the waits of the
-// other scripts depend on that length.
+// other scripts depend on that length. It sets e.Incomplete if the host was too busy, or if the
+// profile contradicts the contract.
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
@@ -57,8 +58,8 @@ func (e *planner) measure(ctx context.Context) error {
 		e.measureUse(results)
 		m := e.Profile
 		ttl := e.Scenario.TTL
-		// A stall of the host can cause each of these three results. If the host stalled in all
-		// samples that show such a result, measure again.
+		// A stall of the host can cause a slow takeover, a missed renewal or a slow hand-off. If
+		// the host stalled in all samples that show such a result, measure again.
 		slowTakeover := m.Takeover.D() > timing.SlowTakeover(ttl.D()) && allStalled(expiries)
 		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
 		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
@@ -109,8 +110,8 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	if err != nil {
 		return nil, err
 	}
-	// A grant without any request means that the lock bypasses the proxy. The executor's own test
-	// during the warm-up can miss that, because it is satisfied by requests that only open the
+	// A grant without any request means that the lock bypasses the proxy. The executor looks for
+	// that mistake during the warm-up too, but is satisfied by requests that only open the
 	// connection.
 	if results[0].Bypassed {
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
@@ -126,7 +127,7 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
 	e.Profile = m
 	longest = limits.TakeoverLimit(m, ttl.D())
-	// Crash a holder, and time the takeover.
+	// Crash a holder, and time the takeover, unless the lease is declared permanent.
 	if kind != history.Permanent {
 		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
 			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
@@ -228,8 +229,8 @@ func succession(h history.Events) (first, next history.Event, ok bool) {
 	return h[i], h[i+max(0, j)], j > 0
 }
 
-// measureLease updates m from r, a sample of script.Crashed. The length of the lease is normally
-// the time that the victim's lease had left when it was granted.
+// measureLease updates m from r, a sample of script.Crashed. If the lock reports a deadline, the
+// length of the lease is the time that the victim's lease had left when it was granted.
 func measureLease(m *history.Profile, r *executor.Result) {
 	first, next, ok := succession(r.History)
 	if !ok {

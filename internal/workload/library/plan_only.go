@@ -16,7 +16,7 @@ import (
 )
 
 // lookUp returns the planned probes that a name from Only selects. For the name of a follow-up, it
-// returns the parent.
+// returns the parent. If nothing matches, the result is that of scriptInstead.
 func (e *planner) lookUp(name string) []workload.Planned {
 	parent := parentName(name)
 	// Save the name for selectsFollowUp, unless the user has named exactly one planned probe that
@@ -32,8 +32,8 @@ func (e *planner) lookUp(name string) []workload.Planned {
 
 // scriptInstead finds a substitute for the named probe if the victim no longer sends any request in
 // the probe's step, for example after a bug fix. The substitute plays the step's script without a
-// fault, and the named probe is listed as not tested. The result is nil if the step does have
-// requests, or if the named fault and reaction are never used in that step.
+// fault, and the named probe is listed as not tested. The result is nil if the step is unknown or
+// does have requests, or if the named fault and reaction are never used in that step.
 func (e *planner) scriptInstead(name string) []workload.Planned {
 	step, variant := workload.SplitName(name)
 	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }

@@ -19,8 +19,9 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// playScript plays the probe's script. Until a fault fires, a script must make the same calls as in
-// a run without the fault, because each fault is aimed at a request that was seen in such a run.
+// playScript plays the probe's script, which is either a generated sequence or hand-written. Until
+// a fault fires, a script must make the same calls as in a run without the fault, because each
+// fault is aimed at a request that was seen in such a run.
 func (p *player) playScript() {
 	if s, err := script.Parse(p.probe.Script); err == nil {
 		p.playSequence(s)
@@ -91,8 +92,8 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 	})
 }
 
-// handOver releases the victim's lease, and lets the contender get the lock. The contender is still
-// waiting from an earlier call of defend.
+// handOver releases the victim's lease, and lets the contender get the lock. The contender's
+// acquire was started by an earlier call of defend.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
 		// The victim has already lost the lock. Let it release late, as in the recovery from a
@@ -116,8 +117,9 @@ func (p *player) expire() {
 		p.awaitGrant(next)
 		return
 	}
-	// The takeover time is not known yet, so this run measures it. The observer keeps trying the
-	// lock, because each refusal shows that the crashed holder's lease has not expired yet.
+	// The profile has no takeover time yet, so this run measures that time. The observer keeps
+	// trying the lock, because each refusal shows that the crashed holder's lease has not expired
+	// yet.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
 	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), taken, func() {
@@ -168,7 +170,7 @@ func (p *player) longWait() {
 
 // takeOverTogether lets all three roles try the lock of a crashed holder at the same instant, to
 // find a race between takeovers. One lock gives only one chance to hit the race, so the script uses
-// many locks. Their leases expire side by side, so that takes hardly any longer.
+// many locks. Their leases expire side by side, so many locks take hardly longer than one.
 func (p *player) takeOverTogether() {
 	locks := 24
 	if !p.SendsRequests() {
@@ -179,8 +181,8 @@ func (p *player) takeOverTogether() {
 		a := p.startOn(i, victim, blocking)
 		p.awaitTakeover(a)
 		if waiting(a) {
-			// A client may be able to hold only a few locks, such as one per connection of its
-			// pool.
+			// The victim did not get this lock, so take no more. A client may be able to hold only
+			// a few locks, such as one per connection of its pool.
 			break
 		}
 	}

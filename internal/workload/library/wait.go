@@ -43,8 +43,8 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 		return
 	}
 	// While p.stage is "arming", a fault that fires does not halt the player, so that the current
-	// step can still begin its call. A step waits only after it has begun that call. So from the
-	// first wait on, the fault may halt the player.
+	// step can still begin its call. A step waits only after it has begun that call. So the first
+	// wait ends the stage, and the fault may halt the player from then on.
 	if p.stage == arming {
 		p.stage = inScript
 	}
@@ -75,7 +75,7 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 // history. It acts at regular intervals, and after each new grant.
 //
 // A query may send requests, which could be mistaken for renewals. So a holder is asked only if its
-// answer matters.
+// answer matters. A holder with a call in progress is never asked.
 func (p *player) queryLeases() {
 	// Count the grants, and find the time of the last.
 	grants := 0

@@ -37,7 +37,7 @@ const maxFixedLease = 70 * time.Second
 // is one run of a campaign, those of the whole campaign.
 //
 // A violated safety property is normally not blamed on the set-up, so that a set-up error does not
-// hide two concurrent holders.
+// hide two concurrent holders. A run that was interrupted or got stuck is not examined.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
@@ -73,8 +73,9 @@ func CheckSetup(
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that Lockproof gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
-		// The lock was never granted, or never released successfully. A control run begins with an
-		// acquire and a release without faults, and returns a set-up error if even those fail.
+		// The lock was never granted, or never released successfully. A control run begins with a
+		// warm-up, which is an acquire and a release without faults. The run returns a set-up error
+		// if even those fail.
 		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
 			return err
 		}
@@ -135,10 +136,10 @@ type controlRunner struct {
 // The argument bound is the longest time that a takeover may need without violating the property
 // "progress".
 //
-// fixedLease measures a takeover with the scenario's ttl. If the takeover exceeds the bound,
-// fixedLease measures again with twice the ttl. A takeover that is about as slow as before shows
-// that the library ignores the ttl. If the time grows with the ttl, or no takeover happens at all,
-// the lock is to blame, and fixedLease returns nil.
+// fixedLease measures a takeover with the scenario's ttl. If the takeover is within the bound,
+// fixedLease returns nil. Otherwise it measures again with twice the ttl. A takeover that is about
+// as slow as before shows that the library ignores the ttl. If the time grows with the ttl, or no
+// takeover happens at all, the lock is to blame, and fixedLease returns nil.
 func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
 	first, err := c.run(ctx, ttl, 0, maxFixedLease)
@@ -183,8 +184,9 @@ type control struct {
 	takeover time.Duration
 }
 
-// run makes a control run with the given ttl. c0 holds a lock for the duration "hold", while c1
-// waits for the lock. Then c0 crashes, and c1 goes on waiting for at most the duration "wait".
+// run makes a control run with the given ttl. After a warm-up, c0 holds a lock for the duration
+// "hold", while c1 waits for the lock. Then c0 crashes, and c1 goes on waiting for at most the
+// duration "wait".
 //
 // The only errors that are returned wrap executor.ErrSetup. If the control run fails in another
 // way, the results are the zero control and a nil error, so that the verdict of the original run

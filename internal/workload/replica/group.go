@@ -1,7 +1,7 @@
 package replica
 
-// This file has the building blocks of a script: ways to start and
-// kill replicas, to inject faults, and to wait until replicas have done something.
+// This file has the building blocks of a script: ways to start and kill replicas, to inject faults,
+// and to wait until replicas have done something.
 
 import (
 	"cmp"
@@ -35,7 +35,8 @@ type Group struct {
 	site
 	// paramsOf is the workload's function that returns the checker's parameters for a scenario.
 	paramsOf func(scenario.Scenario) history.Params
-	// probe is the probe that is being played. The first run fills in its Profile.
+	// probe is the probe that is being played. The application's first run fills in its Profile;
+	// see Measures.
 	probe script.Probe
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
@@ -134,8 +135,8 @@ func (g *Group) Until(limit time.Duration, done func() bool) bool {
 	})
 }
 
-// Wait sleeps for t, or until the script stops, and reads the new requests from the proxies' log
-// meanwhile. Unlike the limit of Until, t is not extended when the host stalls.
+// Wait sleeps for the duration t, or until the script stops, and reads the new requests from the
+// proxies' log meanwhile. Unlike the limit of Until, t is not extended when the host stalls.
 func (g *Group) Wait(t time.Duration) {
 	g.d.Until(t, func() bool {
 		g.scan()
@@ -168,8 +169,9 @@ func (g *Group) scan() {
 	})
 }
 
-// AttemptsWork reports whether a replica has sent a request that is meant as work, and whose outcome
-// is not known yet. The answer is as of the last call of Until or Wait.
+// AttemptsWork reports whether a replica has sent a request that is meant as work, and that scan
+// has not recorded yet, usually because its outcome is unknown. The answer is as of the last call
+// of Until or Wait.
 func (g *Group) AttemptsWork() bool {
 	return slices.ContainsFunc(g.awaited, func(id wire.ID) bool {
 		return g.hooks.Classifier.Attempts(g.d.World().Requests().Get(id))
@@ -220,7 +222,7 @@ const (
 
 // AwaitAsking waits until each of the replicas has asked for the lock, worked or exited. It stops
 // the script if a replica does none of these within the time limit, which applies to each replica
-// separately.
+// separately. The reason is a set-up error in the first run, and ErrSlowStart in later runs.
 func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	for _, r := range replicas {
 		asked := g.Until(limit, func() bool {
@@ -237,9 +239,10 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	g.started()
 }
 
-// StartHeld starts the given replicas, and holds back their requests until all of them have
-// connected and the function "ready" returns true. The requests then reach the server at the same
-// moment, however long each process took to start.
+// StartHeld starts the given replicas, and holds back their requests until each of them has
+// connected or exited and the function "ready" returns true. It waits no longer than StartLimit
+// allows. The requests then reach the server at the same moment, however long each process took to
+// start.
 //
 // The requests are held back by a fault that bypasses the driver, and so does not appear in the
 // history. That fault only lines the replicas up. If the history showed it, the checker would excuse

@@ -137,8 +137,9 @@ const (
 // kubeconfig returns the contents of a kubeconfig file with a single cluster. If the server uses
 // TLS, the caller must write the root certificates to caFile.
 //
-// The cluster has the given address if the backend could be a Kubernetes API server: it is named
-// so, uses TLS, or is a plain TCP address. Otherwise the cluster has closedAddress.
+// The cluster has the given address if the backend could be a Kubernetes API server: the backend
+// uses TLS, or its name begins with Kubernetes or backend.TCPPrefix. Otherwise the cluster has
+// closedAddress.
 func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}

@@ -32,8 +32,8 @@ const taskCall = "task"
 const crashed workload.Trigger = "crashed"
 
 // taskFault returns the fault that is blamed for the symptom s of r. That is the zero Fault if the
-// symptom came before the fault began. If the victim got SIGTERM during the fault, the signal is
-// blamed.
+// symptom came before the fault began. Otherwise, if the victim got SIGTERM during the fault, the
+// signal is blamed.
 func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
 	switch p := r.Scenario.Probe; {
 	case !slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault && e.Time() <= s.At }):
@@ -55,8 +55,9 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
 	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
-		// The symptom is a limitation: the user's --delivery allows it, as at-least-once allows a
-		// task to run twice. Give it the same mechanism for all faults.
+		// The symptom is a limitation, and a broken server is not the cause. So the user's
+		// --delivery allows it, as at-least-once allows a task to run twice. Give it the same
+		// mechanism for all faults.
 		m.Trigger = workload.AnyFault
 	}
 	return m

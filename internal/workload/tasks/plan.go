@@ -58,7 +58,8 @@ func MeasureCrash(
 }
 
 // planFaults plans the probes that have a fault. For the summary that the user sees, it also lists
-// the store operations with which a replica claims a task and acknowledges it.
+// the store operations with which a replica claims a task and acknowledges it, and notes what the
+// probes cannot test.
 func (e *planner) planFaults() {
 	m := e.Profile.Work.Tasks
 	e.AddSupported(Probes(Params(e.Calm.Scenario)))

@@ -29,8 +29,8 @@ type Grant struct {
 	// Renewal is the last renewal that succeeded.
 	Renewal *Call
 	// Refusal is the first renewal that failed while the lease cannot have expired by the holder's
-	// clock. Such a failure proves that the store no longer had the lease. A later failure does
-	// not, because a library may refuse to renew an expired lease without asking the store.
+	// clock. Such a failure proves that the store no longer had the lease. A later failure proves
+	// nothing, because a library may refuse to renew an expired lease without asking the store.
 	Refusal *Call
 	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
 	// among them.
@@ -103,8 +103,8 @@ type Bounds struct {
 	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
 	// Rank orders the grant among the other grants, or is 0 if the order is unknown. It equals
-	// Token if the lock promises tokens and the grant precedes all tampering. Later tokens give no
-	// order, because tampering may reset them.
+	// Token if the lock promises tokens and the grant precedes all tampering. The tokens of grants
+	// after tampering give no order, because tampering may reset them.
 	Rank uint64
 
 	// Reacquired means that this grant may itself be a retake of a lease that the client already

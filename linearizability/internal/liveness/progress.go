@@ -218,7 +218,7 @@ func workResumes(p *timeline.Pass) {
 }
 
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
-// release must not be refused.
+// release must not be refused, unless another client has asked for the lock since.
 func releaseFrees(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {
@@ -228,9 +228,9 @@ func releaseFrees(p *timeline.Pass) {
 			continue
 		}
 		released, since := releasedSince(p, k.Lock, k.From)
-		// Skip the try if a request may have failed around the release. Also excuse it if another
-		// client has asked for the lock since. That client may have the lock, or be ahead in the
-		// queue of a fair lock.
+		// Skip the try unless the lock had been released, and no request can have failed around the
+		// release. Also excuse the try if another client has asked for the lock since. That client
+		// may have the lock, or be ahead in the queue of a fair lock.
 		if released != cleanly || p.Exempts(contested(p, k, since), index.ExemptMayBeHeld) {
 			continue
 		}
@@ -261,7 +261,8 @@ func waiterWakes(p *timeline.Pass) {
 		if !try.Try || !try.Succeeded() {
 			continue
 		}
-		// Find the first blocking acquire that waited throughout the try.
+		// Find the first blocking acquire that waited throughout the try. It counts only if another
+		// client made it.
 		i := slices.IndexFunc(p.Calls, func(k *index.Call) bool {
 			throughout := k.From < try.From && min(k.To, k.Canceled) >= try.To
 			return throughout && k.Waits() && k.Lock == try.Lock

@@ -1,7 +1,7 @@
 package model
 
-// tokenState is what both models remember about the fencing tokens that a lock has issued. The zero
-// value means that the lock has issued no token.
+// tokenState is what the models Lock and Lease remember about the fencing tokens that a lock has
+// issued. The zero value means that the lock has issued no token.
 type tokenState struct {
 	greatest uint64 // the greatest token of any hold
 	ofWriter uint64 // the token of the latest writer (exclusive hold)
@@ -11,7 +11,8 @@ type tokenState struct {
 // after returns the state after h is acquired, and whether the token of h is allowed.
 //
 // A writer's token must be greater than all earlier tokens. A reader's token need only be greater
-// than the tokens of earlier writers, because readers do not exclude each other.
+// than the tokens of earlier writers, because readers do not exclude each other. The exception is a
+// client that acquires its own lease again.
 func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 	// floor is the token that h must exceed.
 	floor := t.greatest
@@ -24,7 +25,7 @@ func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 		// for later holds.
 		token = floor + 1
 	}
-	// If the floor is the token of another client's exclusive hold, it cannot be this client's own.
+	// A floor that comes from another client's exclusive hold cannot be this client's own token.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
 	// A client that acquires its own lease again may keep its token, which then equals the floor.
 	kept := h.Reacquired && token == floor && !ofOtherWriter

@@ -41,7 +41,7 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
 	// Check the conflict again, ignoring tokens. If that finds no conflict, the message blames the
-	// tokens. It also does so if this check gives up with an error.
+	// tokens. The message also blames them if this check gives up with an error.
 	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:

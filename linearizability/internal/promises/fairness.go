@@ -16,7 +16,8 @@ import (
 )
 
 // starvation checks that at most WaitGrants grants go to other clients while one client waits. A
-// wait counts only from when the faults have healed and the waiter has its place.
+// wait counts only from when the faults have healed and the waiter has its place. The waits of a
+// client that is too far from the store are exempt; see slowLink.
 func (x *checker) starvation(p *history.Params) verdict.Property {
 	limit := p.Promises.WaitGrants
 	if limit == 0 {
@@ -76,8 +77,8 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
-// grantsToOthers counts the grants of k's lock to other clients, from the given time to the end of
-// the wait k. A result that does not exceed the limit may be higher than the true count.
+// grantsToOthers counts the grants of k's lock to other clients, from the time "from" to the end of
+// the wait k. The count is exact if it exceeds the given limit, and may otherwise be too high.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
@@ -105,8 +106,8 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 //	                ^ c1 has its place
 //	c2                |--waits--|====              wrong: c2 has overtaken c1
 //
-// With the promise StrictOrder, this rule applies to every acquire. With FairAfter alone, it has
-// the exceptions that overtakenAfterRelease lists.
+// With the promise StrictOrder, this rule applies to every acquire except a downgrade. With
+// FairAfter alone, it has the exceptions that overtakenAfterRelease lists.
 func (x *checker) fairness(p *history.Params) verdict.Property {
 	if p.Promises.FairAfter == 0 {
 		return notApplicable("not promised: waiters may be granted a lock in any order")
@@ -213,9 +214,9 @@ func (x *checker) overtakenAfterRelease(
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
-		// g has passed k, which is wrong unless g was a try or may have been a takeover. A takeover
-		// is ruled out if g is a reader that joined another reader, or if the lock had been
-		// released.
+		// g has passed k, which is wrong unless g was a try, had reached its wait limit, or may
+		// have been a takeover. A takeover is ruled out if g is a reader that joined another
+		// reader, or if the lock had been released.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)

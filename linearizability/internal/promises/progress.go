@@ -156,8 +156,8 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
 		// A crashed waiter leaves its entry in the queue, and a client that acquires again must
-		// queue behind that entry. So the wait counts only from the last such crash before this
-		// acquire.
+		// queue behind that entry. So the wait counts only from the last crash of a waiter before
+		// this acquire.
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
@@ -227,8 +227,8 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		holders[h.Began]++
 		holders[h.Ended]--
 	}
-	// Replay the events of this lock. While the semaphore is idle, the variable since is the start of
-	// the idle interval.
+	// Replay the events of this lock, and all crashes. While the semaphore is idle, the variable
+	// since is the start of the idle interval.
 	waiting := 0
 	holding := 0
 	idle := false

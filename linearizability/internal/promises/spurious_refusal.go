@@ -18,7 +18,8 @@ import (
 //	c1                                   |-try: held-|   wrong
 //
 // A refusal is exempt if any other acquire was in progress or still in doubt, because that acquire
-// may have taken the lock without its caller's knowledge.
+// may have taken the lock without its caller's knowledge. refusalExemption has the other
+// exemptions.
 func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 	switch {
 	case !p.Promises.GrantsFree:
@@ -31,8 +32,9 @@ func (x *checker) noSpuriousRefusal(p *history.Params) verdict.Property {
 		busy := x.busyTimes(l, p)
 		for _, g := range l.Grants {
 			if busy.Overlapping(g.Acquire.From, g.Acquire.To) == 1 {
-				// No other acquire or grant overlaps the acquire of g. So the lock was certainly free, and
-				// it was rightly granted. That counts as a judged case.
+				// No other acquire or grant overlaps the acquire of g. So the lock was certainly
+				// free, and a refusal would have been a violation. The grant therefore counts as a
+				// case.
 				x.tally.Count(index.NotExempt)
 			}
 		}

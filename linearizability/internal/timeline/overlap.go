@@ -35,8 +35,9 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 		m.Acquire = model.At(h.From)
 		m.End = model.At(end(h))
 		if m.End.To < h.From {
-			// The lease may have ended before the grant arrived. The client still had the lock at some
-			// instant of its acquire, and Porcupine must find that instant.
+			// The lease may have ended before the grant arrived. The client still had the lock at
+			// some instant of its acquire, so pass ranges after all, and let Porcupine find that
+			// instant.
 			m.Acquire.From = min(h.Acquire.From, h.From)
 			m.End.To = h.From
 		}
@@ -123,7 +124,7 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 // for them under the model m. The second result counts the acquires that were granted at such a
 // time.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
-	// The first array has the holds of all clients together, and the second has the same holds by
+	// The array "all" has the holds of all clients together, and "own" has the same holds by
 	// client. Both are indexed by history.Mode.
 	all := [2]index.IntervalSet{}
 	own := [2]index.ClientIntervals{{}, {}}
@@ -135,8 +136,9 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		}
 	}
 	// full reports whether the holds that overlap [from, to) leave no permit for an acquire of the
-	// client in the given mode. If from == to, it considers the holds that began before that instant
-	// and still last.
+	// client in the given mode. If from == to, it considers the holds that began before that
+	// instant and still last. If m lets the threads of a client share the lock, the client's own
+	// holds do not count.
 	full := func(client int, mode history.Mode, from, to time.Duration) bool {
 		count := func(of history.Mode) int {
 			if m.ThreadsShare {
