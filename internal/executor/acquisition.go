@@ -48,7 +48,8 @@ type AcquisitionState int
 // The states, in the order in which an Acquisition passes through them. The only way back is
 // Persist, which returns a failed acquire from Done to Waiting.
 const (
-	// Waiting means that the acquire has not returned, or that it has failed and will be repeated.
+	// Waiting means that the acquire has not returned, or that it has failed and the client is
+	// going to try again.
 	Waiting AcquisitionState = iota
 	// Holding means that the lock was granted, and that the generator has not asked for a release.
 	// The lease may have expired or been lost since the grant.

@@ -118,7 +118,8 @@ type Placement int
 const (
 	// Fresh gives each client a new process.
 	Fresh Placement = iota
-	// Reused gives client 0 a new process, but the other clients may have served earlier runs.
+	// Reused gives client 0 a new process. The other clients also have a process each, but may have
+	// served earlier runs.
 	Reused
 	// Shared is like Reused, but runs also share processes: for example, one process hosts client 1
 	// of several runs. The subject must be a program that declares protocol.CanHostMany.
@@ -231,9 +232,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Make the next run warm up the victim, even a victim that is kept. The warm-up slows the start
-	// of new runs on a busy host: it takes longer there, and the run keeps its place in the semaphore
-	// lab.starts meanwhile.
+	// Make the next run warm up the victim, even a victim that is kept. This is meant to slow the
+	// start of new runs on a busy host. The warm-up takes longer there, and the run keeps its place
+	// in the semaphore lab.starts meanwhile.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -241,8 +242,8 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	return nil
 }
 
-// takeIdle removes a stage that suits the placement from lab.idle, and returns it. It returns nil
-// if there is no such stage.
+// takeIdle removes a stage that suits the placement from lab.idle, and returns it. It skips stages
+// whose world has failed, and returns nil if no stage is left.
 func (lab *Lab) takeIdle(at Placement) *stage {
 	lab.mu.Lock()
 	defer lab.mu.Unlock()

@@ -102,8 +102,8 @@ type Counters struct {
 }
 
 // Violated returns the violated property that a report should explain, or nil if there is none. It
-// ignores informational properties. If several properties are violated, it normally returns the
-// first.
+// ignores informational properties. If several properties are violated, it returns verdict.Recovery
+// if that is one of them, and otherwise the first.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {

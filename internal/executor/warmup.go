@@ -36,8 +36,9 @@ const warmUpTime = 2 * limits.StartupTime
 // has connected and loaded its code. If faults are active, outage is the longest time from now for
 // which they may keep a client from the server. Otherwise outage is 0.
 //
-// If a client cannot acquire and release its lock, the error wraps ErrSetup. If all clients can,
-// but one of them sent no request through its proxy, the error wraps both ErrSetup and ErrBypassed.
+// If a client cannot acquire and release its lock, the error wraps ErrSetup; firstTurn tolerates
+// some failed releases. If all clients can, but one of them sent no request through its proxy, the
+// error wraps both ErrSetup and ErrBypassed.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	from := d.Now()
 	// The clients start at the same time and compete for the CPU, so the time limit grows by a

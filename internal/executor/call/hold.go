@@ -130,8 +130,8 @@ func (g *Grant) update(v leaseSnapshot) bool {
 	until := g.until
 	rearm := g.watch.Rearm
 	g.c.mu.Unlock()
-	// The world has a timer that polls the lease at its deadline. That timer stopped when the lease
-	// expired, so start it again with the new deadline.
+	// The simulated world has a timer that polls the lease at its deadline. That timer stopped when
+	// the lease expired, so start it again with the new deadline. In the live world, rearm is nil.
 	if resumed && rearm != nil {
 		rearm(until)
 	}

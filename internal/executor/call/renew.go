@@ -53,7 +53,7 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 }
 
 // recordRenewal finds the grant of l, and calls record(grant) while holding c.mu. It then polls the
-// grant. It does nothing if the client has crashed.
+// grant. It does nothing if l has no known grant, or if the client has crashed.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
 	// The grant may be unknown, because a lock may begin to renew before its Acquire has returned.
@@ -98,7 +98,8 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	g.renewal.running--
 	switch {
 	case g.renewal.overlap && g.renewal.running > 0:
-		// Several renewals ran at once. Only the return of the last one is recorded.
+		// Another renewal is still running. renewInvoked has already ended the earlier renewals in
+		// the history, so only the last return is recorded.
 	case g.renewal.overlap:
 		g.recordRenew(history.Info, "the last of several", 0)
 	case phase != history.OK:

@@ -7,9 +7,9 @@ import (
 )
 
 // A resource stands for whatever the locks protect, such as a database. It has two counters for
-// each lock: one that checks fencing tokens, and one that does not. A holder reads both counters,
-// and later writes back each value plus one. If two clients hold a lock at once, an increment can
-// get lost, which the checker sees in the history.
+// each lock: one that checks fencing tokens, and one that does not. A holder without a token uses
+// only the second. A holder reads the counters, and later writes back each value plus one. If two
+// clients hold a lock at once, an increment can get lost, which the checker sees in the history.
 //
 // The methods of a resource are called at the instant at which an access arrives, and record the
 // access at that time.

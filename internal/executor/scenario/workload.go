@@ -10,9 +10,12 @@ import (
 
 // A Workload describes what the clients of a random run do. Each client takes one turn after
 // another. In a turn, the client sleeps ("thinks"), acquires a lock, holds it and releases it.
-// While it holds the lock, it repeatedly accesses the resource that the lock protects.
+// While it holds the lock, it repeatedly accesses the resource that the lock protects. A client's
+// Behavior may override these settings.
 //
-// All fields of type uint64 are probabilities per mille: 0 means never, and 1000 means always.
+// All fields of type uint64 are probabilities per mille: 0 means never, and 1000 means always. A
+// choice that needs a promise or an optional method is made only if the lock has that promise or
+// method.
 type Workload struct {
 	// HoldMax is the longest time for which a client holds the lock in an ordinary turn. The actual
 	// time is drawn for each turn.

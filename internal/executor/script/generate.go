@@ -39,7 +39,8 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
 // suitsBusy reports whether c may follow VerbBusy, which keeps another call of the victim in flight
-// during c. Only a call that thread A makes on the first lock may follow VerbBusy.
+// during c. Only a call that thread A makes on the first lock may follow VerbBusy. VerbPass and
+// VerbClose do not count as such calls.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -253,7 +254,7 @@ func Generate(a Abilities) (scripts []Sequence) {
 type Situation struct{ Victim, Contender Lease }
 
 // Continuations returns the sequences that can be played after a fault has led to the situation s,
-// shortest first. These are all legal sequences up to the maximum length of a continuation.
+// shortest first. These are all legal sequences of up to Continued calls.
 func Continuations(a Abilities, s Situation) (all []Sequence) {
 	m := model{Abilities: a, recovering: true}
 	m.leases[A] = s.Victim

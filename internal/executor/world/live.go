@@ -32,8 +32,8 @@ type Live struct {
 	// targets has everything into which faults can be injected: the server, and each client's
 	// proxies, clock, process and so on.
 	targets live.Targets
-	// directory is the directory that the clients share if the backend has no server. Otherwise it
-	// is empty.
+	// directory is the directory that the clients share if the subject is external and the backend
+	// has no server. Otherwise it is empty.
 	directory string
 	// choices is the source of random choices. It is seeded from the scenario.
 	choices *live.SyncChooser
@@ -156,7 +156,8 @@ func (l *Live) addProxies(s *slot) error {
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
 	// A proxy that knows the server's protocol reports every connection that does not follow the
 	// protocol as an error. So tell the proxies the protocol only if they need it, which is for a
-	// fault that can fire at more than one request (Fault.Repeats).
+	// fault that can fire at more than one request (Fault.Repeats). That is either the fault of an
+	// application's probe, or a planned fault of a subject that opens its own connections.
 	//
 	// For an application, there is a second condition: a proxy must be able to deliver a request of
 	// this protocol twice (Protocol.Repeats).

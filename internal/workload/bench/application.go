@@ -150,9 +150,9 @@ func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effec
 	return []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 }
 
-// addVerdict checks the history of the trial r, and counts an overlap if a former leader went on
-// working or a task ran twice. It also records how long the trial took, and for how long the host
-// stalled.
+// addVerdict checks the history of the trial r, and counts an overlap if the checker finds one of
+// two violations: a former leader went on working, or a task ran twice. It also records how long
+// the trial took, and for how long the host stalled.
 func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
 	twice := func(s verdict.Symptom) bool {

@@ -12,7 +12,8 @@ import (
 )
 
 // lead starts r as the first replica, and waits until it works and so is the leader. If r does not
-// get that far, lead stops the script with the likely reason.
+// get that far, lead stops the script with the likely reason. It also stops the script if r works
+// without having connected to its proxy, because no network fault could then reach r.
 func (g *group) lead(r *replica.Replica) {
 	// After this many exits without work, the application is taken to be unable to start. A single
 	// exit may be bad luck.

@@ -45,6 +45,7 @@ func (g *group) firstRun() {
 	// Wait until both replicas have sent one of the lock's requests after settleTime. Do not expect
 	// that of a standby that waits for a lock which is built into the store, such as an advisory
 	// lock of PostgreSQL. The first request of such a standby may block, so it may never ask again.
+	// The wait ends at once if there is no server, or if the victim has exited.
 	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
 	g.Until(longestWatch, func() bool {
 		waits := queued || contender.Status().Asked > since
@@ -162,8 +163,8 @@ func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
 	_, last, _ := firstWork(r.History)
-	// The pattern of the lock's requests is not known yet. So IsLockRequest drops only work, and
-	// requests such as pings that maintain a connection.
+	// The pattern of the lock's requests is not known yet. So IsLockRequest is true for all
+	// requests except work and those, such as pings, that maintain a connection.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
 	// Select the standby's requests. In a service, the most frequent of them should be the lock's
 	// requests.

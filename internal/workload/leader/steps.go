@@ -140,8 +140,8 @@ func (g *group) lostLead(victim *replica.Replica, standbys []*replica.Replica) b
 func (g *group) disturb(standbys []*replica.Replica) {
 	victim := g.Replicas()[script.Victim]
 	f := g.probe.Fault
-	// With a service, wait for the best moment. A job must be hit at once, because its work is soon
-	// over.
+	// With a service, wait for the moment of the fault. A job must be hit at once, because its work
+	// is soon over.
 	if !g.probe.Profile.Work.Job {
 		g.awaitMoment()
 		g.Until(2*replica.RestartDelay, victim.Runs) // the victim may be between two processes
@@ -200,9 +200,9 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// This function reports whether there is no need to wait for the fault any longer: the fault has
-	// fired, or the victim has finished starting. A job counts as starting until it exits, because
-	// all its requests are probed in the step Starting.
+	// This function reports whether there is no need to wait for the fault any longer: the fault
+	// has fired, or the victim has exited or has begun to work. The work of a job does not end the
+	// wait, because all requests of a job are probed in the step Starting.
 	hit := func() bool {
 		leads := worked() && !measured.Job
 		return g.Fired() || victim.Status().Exits > 0 || leads

@@ -101,7 +101,7 @@ func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition)
 }
 
 // awaitGrant waits until one acquire of the set is granted, for as long as a correct lock may need.
-// If no grant comes, it aborts the probe.
+// If that time runs out while an acquire is still waiting, it aborts the probe.
 func (p *player) awaitGrant(set ...*executor.Acquisition) {
 	if !p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set)))), set...) {
 		p.abort("an acquire was not granted in time, but the lock may have been held")
@@ -210,7 +210,8 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 // and fill does nothing.
 //
 // fill may be called again. If leases are fixed, the extra clients then release their permits and
-// acquire new ones, so that no permit becomes free by expiring.
+// acquire new ones, so that no permit becomes free by expiring. If leases are renewed, a further
+// call does nothing.
 func (p *player) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return

@@ -65,8 +65,9 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	acquire, err := e.planFirstProbes(ctx)
-	// A shared process may fail although the trial in e.place succeeded, for example because the
-	// client of an earlier probe is still running in it. Start over with a process for each client.
+	// e.place may have let the clients of different probes share processes. Such a process can
+	// still fail, for example because the client of an earlier probe is still running in it. If one
+	// does, start over with a process for each client.
 	if workload.IsProgramError(err) && e.Placement == executor.Shared {
 		e.startOver()
 		e.Note(cannotShare + err.Error())
@@ -85,7 +86,8 @@ func (e *planner) explore(ctx context.Context) error {
 	if err := e.RunWhile(ctx, func(x workload.Planned) bool { return x.Pending() && mayBeFollowed(x.Probe()) }); err != nil {
 		return err
 	}
-	// The second round is for the parents whose first run was inconclusive and had to be repeated.
+	// Plan the follow-ups in two rounds. The second is for the parents whose first run was
+	// inconclusive and had to be repeated.
 	for range 2 {
 		e.planSecondFaults()
 		e.planContinuations(false)
@@ -106,8 +108,9 @@ func (e *planner) explore(ctx context.Context) error {
 	return nil
 }
 
-// startOver forgets the plan and all that the planner has learned, and gives each client a process of
-// its own from now on.
+// startOver forgets the plan and all that the planner has learned, and stops the sharing of
+// processes. With executor.Reused, a process may serve one probe after another, but has only one
+// client at a time.
 func (e *planner) startOver() {
 	e.Reset()
 	e.Placement = executor.Reused
@@ -115,7 +118,7 @@ func (e *planner) startOver() {
 }
 
 // place lets the clients of different probes share processes, if the adapter says that they can and
-// a trial confirms it. Sharing saves starting a process for each probe.
+// a trial run confirms it. Sharing saves starting a process for each probe.
 func (e *planner) place(ctx context.Context) error {
 	p := e.Subject.Program
 	if p == nil || e.Simulated() || !slices.Contains(p.Can, protocol.CanHostMany) {
@@ -139,7 +142,8 @@ const cannotShare = "clients of this adapter cannot share a process, which is sl
 
 // discoverLossSignal looks for a loss signal that the subject did not declare. Without such a
 // signal, the checker excuses a holder that still believes in its lease after the lease has ended.
-// If the lock turns out to have the signal, the probes that got this excuse are run again.
+// If the lock turns out to have the signal, the probes that got this excuse and show no signal are
+// run again.
 //
 // It does nothing if the clients run two different subjects (see Scenario.OtherSubject), because
 // the signal of one subject says nothing about the other.

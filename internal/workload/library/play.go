@@ -115,7 +115,8 @@ func (p *player) play() {
 
 // noteSituation records the state in which the fault has left the victim and the contender. The
 // planner generates continuations from that state, for later probes. Nothing is recorded if the
-// victim has crashed, because its new process remembers nothing of the fault.
+// player has halted. Nothing is recorded after a crash of the victim either, because its new
+// process remembers nothing of the fault.
 func (p *player) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {
 		switch {

@@ -62,8 +62,9 @@ func (p *player) takeOver() {
 		p.heal()
 		p.goOn()
 	case info.Span == faulttable.Instant && info.OnStore():
-		// This fault destroys what was written to the store, for example by a failover that loses the
-		// latest writes. Let the victim's call finish first, so that there is a write to lose.
+		// This fault destroys what was written to the store, for example by a failover that loses
+		// the latest writes. The failover comes at the end of the fault. Let the victim's call
+		// finish before that end, so that there is a write to lose.
 		p.finish(p.of[victim]...)
 		p.heal()
 		p.goOn()
@@ -216,8 +217,8 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry plays the reaction Retries. If the victim's call has failed, the victim tries the lock
-// again. The rest is as in contend.
+// retry plays the reaction Retries. If all the victim's acquires have ended, for example with an
+// error, the victim tries the lock again. The rest is as in contend.
 //
 // The try may adopt the record that the failed call has left in the store. The new lease must then
 // last as long as any other, and not expire with the old record.

@@ -37,7 +37,8 @@ func (p *player) continueWith(s script.Sequence) {
 	p.step(script.StepContinue, func() {
 		// Wait until the victim's session can no longer expire because of the fault.
 		p.sleep(p.sessionAtRisk())
-		// On a semaphore, replace the fixed leases on the other permits, which may soon expire.
+		// On a semaphore, the fixed leases on the other permits may soon expire. Replace them,
+		// unless the contender holds the lock.
 		if !holding(p.rival()) {
 			p.fill()
 		}
@@ -74,8 +75,8 @@ func (p *player) resolve() {
 	// The end of the fault may just have freed the lock, so give a waiting contender a moment.
 	// Canceling its acquire in the middle of a grant would amount to a second fault.
 	p.wait(p.brief(), none(waiting, rival))
-	// A long fault or a slow victim may have used up the contender's fixed lease. Such a lease is
-	// released without a challenge.
+	// A contender that is still waiting now gives up. If a long fault or a slow victim has used up
+	// the contender's fixed lease, that lease is released without a challenge.
 	//
 	// The lease is kept if a stall of the host used it up. The challenge then marks the probe as
 	// skipped, and the probe is run again.
@@ -147,7 +148,8 @@ func (p *player) installRival() bool {
 	return holding(p.rival())
 }
 
-// awaitLossSignal waits until the victim knows that the leases of the set have ended.
+// awaitLossSignal waits, for a limited time, until the victim knows that the leases of the set have
+// ended.
 func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
 		p.await(p.victimTimeout(), none(p.unaware, set...))

@@ -73,7 +73,8 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			return
 		}
 		mayExpire = mayExpire || c.Verb() == script.VerbPass
-		// If only a stall of the host made the lease expire, the sequence has not been tested.
+		// If only a stall of the host made the lease expire, the sequence has not been tested, and
+		// the probe must not count as passed.
 		if !mayExpire && p.outlived(p.holders[c.Holder]) && p.starved() {
 			p.skip(tooSlow)
 		}

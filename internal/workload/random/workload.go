@@ -70,9 +70,9 @@ func (g *generator) newWorker(ctx context.Context, c *call.Client) *worker {
 // work runs the random workload on the client c, until the client's process ends.
 func (g *generator) work(ctx context.Context, c *call.Client) {
 	w := g.newWorker(ctx, c)
-	// Sometimes the client takes turns from two or three goroutines. That needs the promise
-	// NoRetake, which says that a client is never granted a lock that it already holds. Without the
-	// promise, a correct lock could be granted to two of the goroutines at once.
+	// Sometimes a client that is not Solitary takes turns from two or three goroutines. That needs
+	// the promise NoRetake, which says that a client is never granted a lock that it already holds.
+	// Without the promise, a correct lock could be granted to two of the goroutines at once.
 	if g.promises.NoRetake && w.kind.Behavior != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
 		for range 1 + c.Choose("parallel/tasks", 2) {
 			w.rt.Go(func() { g.newWorker(ctx, c).loop() })
@@ -108,8 +108,8 @@ func (w *worker) coin(stream string) bool { return w.client.Choose(stream, 2) ==
 func (w *worker) anyLock() int { return int(w.client.Choose("lock", uint64(len(w.locks)))) }
 
 // loop takes turns until the client's process ends. Before each turn the worker thinks, that is, it
-// sleeps for a random time. The client's behavior may change the longest time to think, and the kind
-// of turn.
+// sleeps for a random time. The client's behavior may change the longest time to think, and the
+// kind of turn. A client with Role.OneTurn closes its Locker after each turn.
 func (w *worker) loop() {
 	for w.ctx.Err() == nil {
 		think := w.workload.ThinkMax.D()
@@ -293,7 +293,8 @@ func (w *worker) close() {
 }
 
 // downgrade turns g, a writer's grant of lock i, into a reader's grant. It then holds the lock as a
-// reader for a while, and releases it.
+// reader for a while, and releases it. If the downgrade fails because the Locker has been closed,
+// the worker releases g instead.
 func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	reader, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpDowngrade, Grant: g, Options: o})
 	if reader != nil {

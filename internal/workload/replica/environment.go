@@ -188,7 +188,8 @@ func (e *environment) expand(text string) string {
 }
 
 // command returns the words of a command with their placeholders replaced, and the environment
-// variables with which to start the command. It chooses new ports on every call.
+// variables with which to start the command. Every call chooses new ports for the words, but the
+// ports in the variables stay the same.
 func (e *environment) command(words ...string) (command, variables []string) {
 	variables = e.variables
 	e.ports = nil

@@ -107,7 +107,7 @@ func (g *group) noteTaskRequest(q wire.Request) {
 		at = g.Now()
 	}
 	// The proxy's log shortens long values, and marks the cut with "..". A shortened ID is a set-up
-	// error.
+	// error, because the checker could take two tasks for one that ran twice.
 	if id := g.noteTask(r, int64(at), q.Text, q.Text+replica.Arrow+q.Reply); strings.Contains(id, "..") {
 		g.Stop(g.Failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
 			"use IDs of fewer than 20 characters, or match lines of output", id))

@@ -140,7 +140,8 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 }
 
 // closeRequests returns the kinds of requests that are close to most of the task runs, the closest
-// kind first. There must be at least one task run.
+// kind first. It leaves out polls, and includes the requests with which a scheduler fetches tasks
+// even if those are not close. There must be at least one task run.
 //
 // A request is close to a task run if the same replica sent it, and distance(request, run) is less
 // than the given reach. The distance is a time on one side of the task run, either before or after

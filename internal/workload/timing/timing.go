@@ -210,7 +210,7 @@ func Attempt(lease time.Duration) time.Duration { return lease / 4 }
 func RestOfAttempt(lease time.Duration) time.Duration { return lease / 3 }
 
 // AfterRenewal is how long after a renewal a fault begins. The renewal is complete by then, and the
-// leader has nearly the whole interval to go before it can notice the fault.
+// leader has nearly a whole interval between renewals to go before it can notice the fault.
 func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 10 }
 
 // SuccessorWork is how long a fault goes on after another replica has begun to work, so that an

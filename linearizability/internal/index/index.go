@@ -69,9 +69,10 @@ type Lock struct {
 	Holds []*Hold
 	// Acquires has all acquires, whatever their result, in the order in which they were invoked.
 	Acquires []*Call
-	// Attempts has the acquires that failed or are in doubt, and the inspects that reported a holder.
-	// (An inspect asks who holds a lock, without acquiring it.) These calls gave no grant, but they
-	// may have changed the lock, or their results may name its holder.
+	// Attempts has the acquires that failed or are in doubt, and the inspects that reported a
+	// holder. (An inspect asks who holds a lock, without acquiring it.) These calls gave no grant,
+	// but they may have changed the lock, or their results may name its holder. An acquire that
+	// never took effect (history.Failure.NotApplied) is left out, unless it names a holder.
 	//
 	// The calls that ended come first, in the order in which they ended. Then come the calls that
 	// never ended. Last come the entries that are not real calls, but stand for a delayed request

@@ -173,7 +173,8 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			// The call only returned an error, which a fault may have caused.
 			x.tally.Count(index.ExemptDisturbed)
 		case ret.Requests == 0:
-			// The call only returned an error, which a slow server may have caused; see checker.measured.
+			// The call only returned an error, and has no count of its requests. So a slow server
+			// may have caused the error; see checker.measured.
 			x.tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
@@ -304,8 +305,10 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}
 	// Look for the owner of the token among the grants around the time of the call. It is not a
-	// violation if no grant has the token, because a client may have taken the lock without learning
-	// of it, and the history then has no grant with that token.
+	// violation if no grant has the token, because a client may have taken the lock without
+	// learning of it, and the history then has no grant with that token. The owner must be an
+	// exclusive grant of the same epoch as the answer, because tampering may reset the tokens; see
+	// index.Lock.Epoch.
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		owns := g.Token == ret.Token && g.Mode == history.Exclusive
 		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {

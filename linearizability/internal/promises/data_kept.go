@@ -41,8 +41,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 	reads := 0
 	uses := x.dataUses()
 	for _, l := range x.Locks {
-		// Put the grants in the order in which they held the lock: by epoch, and then by token.
-		// Grants without tokens stay in the order in which their acquires returned.
+		// Put the grants in the order in which they held the lock: by epoch, and then by token. A
+		// new epoch begins at each tampering, which may reset the tokens and the data. Grants
+		// without tokens stay in the order in which their acquires returned.
 		grants := slices.DeleteFunc(slices.Clone(l.Grants), func(g *index.Grant) bool { return uses[g.ID] == nil })
 		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
 			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))

@@ -227,7 +227,8 @@ func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientInterv
 	for i, t := range l.Attempts {
 		switch {
 		case t.InDoubt() || t.Holder() < 0 || certain.Of(t.Holder()).Overlapping(t.From, t.To) > 0:
-			// The response names nobody, or names a client that did hold the lock during the call.
+			// The call is in doubt, or its response names nobody, or names a client that did hold
+			// the lock during the call. There is nothing to check.
 		case asking.Of(t.Holder()).Overlapping(t.From, t.To) > 0:
 			// The named client was acquiring the lock. It may have taken the lock without knowing,
 			// and may have lost it again.

@@ -68,7 +68,8 @@ func excuse(s *verdict.Symptom, lacks string) {
 
 // runsOnce checks that no task begins more often than it was submitted. With at-least-once
 // delivery, a task may be repeated once for each of its attempts that was interrupted, for example
-// by a crash. Such a repetition is only a limitation.
+// by a crash. Such a repetition is only a limitation. So is a repetition after the server has
+// broken its guarantees, whatever the delivery.
 func runsOnce(p *timeline.Pass) {
 	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -79,8 +80,9 @@ func runsOnce(p *timeline.Pass) {
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// Find the attempts that count against at-least-once delivery. They are the attempts up to
-			// and including this repetition, except those that had been interrupted when it began.
+			// Take the attempts up to and including this repetition, and leave out those that were
+			// interrupted before the repetition began. At-least-once delivery explains the
+			// repetition only if no more attempts remain than are allowed.
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
@@ -97,7 +99,8 @@ func runsOnce(p *timeline.Pass) {
 }
 
 // noneIsLost checks that every task from before the drain has finished by the end of the drain. An
-// unfinished task counts as lost only if the drain has left the replicas enough time for it.
+// unfinished task counts as lost if the drain has left the replicas enough time for it, or if
+// at-most-once delivery forbids another attempt.
 func noneIsLost(p *timeline.Pass) {
 	h := p.Index.Events
 	m := p.Profile.Work.Tasks
@@ -109,9 +112,10 @@ func noneIsLost(p *timeline.Pass) {
 	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
-	// While the replicas work off a backlog, a task may just be waiting in the queue. So the timeout
-	// counts from when the last of the load's tasks first began, or from the start of the drain if
-	// that is later.
+	// The replicas get a timeout, limits.TaskTimeout, in which to finish the tasks. While they work
+	// off a backlog, a task may just be waiting in the queue. So the timeout counts from the end of
+	// the backlog, or from the start of the drain if that is later. The backlog lasts for as
+	// long as the replicas keep beginning new tasks of the load.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
 	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
 	atMostOnce := p.Contract.Delivery == history.AtMostOnce
@@ -157,8 +161,9 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// The replicas may rightly be idle if no task has been submitted since the idle time began. The
-	// history shows the submissions only if the load prints the IDs of its tasks.
+	// No replica has begun a task after the time in the variable since. That is no failure if no
+	// task has been submitted meanwhile. The history shows the submissions only if the load prints
+	// the IDs of its tasks.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
@@ -188,8 +193,8 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 }
 
-// victim returns the replica that the first fault hit. It returns 0 if there was no fault, or if
-// the fault hit the server.
+// victim returns the replica that the first fault hit. It returns 0 if there was no fault. It also
+// returns 0 if the fault hit the server, because such a fault is recorded under client 0.
 func victim(h history.Events) int {
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault }); i >= 0 {
 		return h[i].Client
