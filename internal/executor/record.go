@@ -203,14 +203,14 @@ func requestEvents(requests []wire.Request, locks []string) (h history.Events) {
 // timeout, and that no later request was answered meanwhile. Requests that the server may hold back
 // on purpose do not count; see waitsAt.
 //
-// Despite its name, the last argument is true for every external subject, including a program.
-func serverStalls(r *Result, library bool) (h history.Events) {
+// The argument external says whether the clients are those of an external subject.
+func serverStalls(r *Result, external bool) (h history.Events) {
 	timeout := r.Params.RequestTimeout
 	last := time.Duration(0) // the end of the previous server stall; the next begins no earlier
 	for i, q := range r.Requests {
 		// The interval [from, to] is the time in which the request waited at the server.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
-		if to == 0 && !library {
+		if to == 0 && !external {
 			// The request was never answered. Every request of a lock.Store needs a reply, so count
 			// this one as having just timed out. That is not done for an external subject, which
 			// may send requests that need no reply.
