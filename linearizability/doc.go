@@ -16,9 +16,9 @@
 // for one is done by porcupine (github.com/anishathalye/porcupine). It is limited by an amount of
 // work instead of a time, so the verdict is the same on every machine.
 //
-// To read the code, begin with [Check]. This package only runs the rules, and takes stalls into
-// account. Stalls are times in which the host or the server did not run. The other parts can each
-// be read on their own:
+// To read the code, begin with [Check]. This package only runs the rules, and allows for stalls of
+// the host and for times in which the server answered nobody. The other parts can each be read on
+// their own:
 //
 //	internal/index     validates a history, and arranges it as calls, grants and holds
 //	internal/timeline  adds the faults and stalls, and what they excuse

@@ -29,8 +29,8 @@ type Acquisition struct {
 	status Status
 	// persist is set if a failed acquire is to be repeated; see Persist.
 	persist bool
-	// client makes the calls. A crash and restart give the same client a new call.Client, but this
-	// field keeps the one that made the acquire. It is nil until the acquire begins.
+	// client is the process that made the acquire, and that makes the later calls. The field does
+	// not change when that process crashes and is restarted. It is nil until the acquire begins.
 	client *call.Client
 	// thread records the calls in the history. It is nil until the acquire begins.
 	thread *call.Thread
@@ -69,8 +69,9 @@ type Status struct {
 	// Lock is the name of the lock.
 	Lock  string
 	State AcquisitionState
-	// Err is the latest result: that of a failed acquire or, after the grant, that of a call on the
-	// lease. Queries (history.OpAsk), which only ask whether the lease is valid, do not count.
+	// Err is the error of the last failed acquire. After the grant, Err is the result of the last
+	// call on the lease. Queries (history.OpAsk), which only ask whether the lease is valid, do not
+	// count.
 	Err error
 	// Validity is how long the lease had left when it was granted, by the client's clock. It is 0
 	// if the lease has no deadline, and otherwise at least 1ns.
@@ -114,8 +115,8 @@ func (d *Driver) Acquire(client int, name string) *Acquisition {
 	return a
 }
 
-// Start is like Acquire, but uses the given options, and does not try again after an error. But if
-// the lock gives up a blocking acquire with lock.ErrHeld, the client does try again.
+// Start is like Acquire, but uses the given options. The client tries again only if a blocking
+// acquire fails with lock.ErrHeld. Any other error ends the Acquisition.
 func (d *Driver) Start(client int, name string, o subject.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
@@ -191,13 +192,12 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 }
 
 // attempt calls the lock's acquire once, and moves to the state Holding if the lock is granted. If
-// the generator cancels the attempt, the function stop is called to prevent further attempts.
+// the generator cancels the attempt, the function "stop" is called to prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
-	// The variable earlier is the start of the first attempt, or 0 if this attempt is the first.
+	// "earlier" is the start of the first attempt, or 0 if this attempt is the first.
 	var earlier time.Duration
-	// The function began is called when the lock's acquire begins. It stores in a.cancel a function
-	// that cancels the acquire. If the generator has called Cancel already, began cancels the
-	// acquire at once.
+	// "began" is called when the lock's acquire begins. It makes the acquire cancelable through
+	// a.cancel.
 	began := func(giveUp func()) {
 		cancel := func() {
 			giveUp()
@@ -209,6 +209,7 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		a.cancel = cancel
 		a.status.Asked = cmp.Or(earlier, a.d.Now())
 		a.mu.Unlock()
+		// The generator may have called Cancel before the acquire began.
 		if canceled {
 			cancel()
 		}
@@ -395,8 +396,9 @@ func (a *Acquisition) enqueue(k call.Invocation) {
 	a.mu.Lock()
 	n := len(a.queue)
 	s := &a.status
-	// Drop a query if the last call in the queue is a query that has not begun. Otherwise queries
-	// would pile up while the client is paused. Only the first call in the queue has begun.
+	// The first call in the queue is in progress, and the others are waiting. Drop a new query if
+	// the last waiting call is a query too. Otherwise queries would pile up while the client is
+	// paused.
 	asksAgain := k.Op == history.OpAsk && n >= 2 && a.queue[n-1].Op == history.OpAsk
 	made := s.State == Holding && !asksAgain
 	if k.Op == history.OpRepeat {
@@ -448,16 +450,16 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 	}
 }
 
-// returned updates s after a call on the lease has returned err. The argument made is that call.
+// The method "returned" updates s after a call on the lease has returned err.
 func (s *Status) returned(made call.Invocation, err error) {
 	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
 	switch made.Op {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		// The library may turn out to have no call for renewing, which is not an error. An adapter
-		// written in Go offers the call in any case, because it must declare its abilities before it
-		// has seen a lease.
+		// ErrUnsupported means that the library cannot renew a lease, which is not a failure. An
+		// adapter written in Go always declares that it can renew, because it must declare its
+		// abilities before it has seen a lease.
 		if errors.Is(err, errors.ErrUnsupported) {
 			s.Renewable = false
 			err = nil

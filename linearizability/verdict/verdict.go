@@ -54,9 +54,8 @@ func (s Status) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText writes.
 func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
 
-// parseName sets *into to the position of name among names. If name is not among them, it returns
-// an error such as `unknown status "x"`. The argument what is the noun in that error, here
-// "status".
+// parseName sets *into to the position of "name" in "names". If the name is not there, parseName
+// returns an error such as `unknown status "x"`, in which "what" supplies the word "status".
 func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
 	i := slices.Index(names, string(name))
 	if i < 0 {
@@ -145,7 +144,7 @@ type Property struct {
 type Verdict struct {
 	// Verdict is the overall result: the worst status among the properties that are not
 	// informational. From worst to best, the statuses are Violation, Unknown, OK and NotApplicable.
-	// Except for a probe, the result is OK only if some safety property is OK; see Vacuous.
+	// A run that is not a probe is OK only if some safety property is OK; see Vacuous.
 	Verdict Status `json:"verdict"`
 	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
@@ -183,17 +182,16 @@ func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
 
-// Decisive returns the property that best explains the overall verdict: the first property that has
-// that status and is not informational. It returns false if there is no such property.
-//
-// The exception is a violation of Recovery, which is preferred to all other violations. Recovery is
-// checked only after the store has lost a write, or after the lock's record was changed from
-// outside. Such a fault may cause the other violations even in a correct lock, whereas a failure to
-// recover is a bug.
+// Decisive returns the property that best explains the given overall verdict. That is normally the
+// first property that has the same status and is not informational. Decisive returns false if there
+// is no such property.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
 		p := &properties[i]
+		// Prefer a violation of Recovery to all other violations. Recovery is checked only after
+		// the store has lost a write, or the lock's record was tampered with. Such a fault may
+		// cause the other violations even in a correct lock, but a failure to recover is a bug.
 		preferred := first < 0 || verdict == Violation && p.Name == Recovery
 		if p.Verdict == verdict && !p.Informational && preferred {
 			first = i

@@ -34,8 +34,8 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The records of Connection.Baseline have a directory of their own, so that clients that watch
-	// the locks do not slow down the writes to those records.
+	// Connection.Baseline gives benchmarks a bare write to compare a lock with. Those writes get a
+	// directory of their own, so that clients that watch the locks do not slow them down.
 	locks := filepath.Join(temp.Path(), "locks")
 	baseline := filepath.Join(temp.Path(), "baseline")
 	for _, dir := range []string{locks, baseline} {

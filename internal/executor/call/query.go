@@ -26,8 +26,8 @@ func (g *Grant) Refresh(ctx context.Context) error {
 		return nil
 	}
 	err := r.Check(ctx)
-	// The program's adapter may have answered by itself, or may have asked the lock library. If the
-	// library said that the lease is valid, that confirmation is recorded as an OpAsk event.
+	// "confirmed" is when the adapter last asked the lock library and was told that the lease is
+	// valid. It is 0 if that has never happened: an adapter may answer without asking the library.
 	confirmed := r.Report().Confirmed
 	g.poll()
 	if err != nil || confirmed == 0 {
@@ -36,8 +36,8 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	began := g.c.m.TrueAt(confirmed)
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	// Record each confirmation only once. Ignore it if the library was asked before the current hold
-	// began.
+	// Record the library's answer as an OpAsk event, but only once. Ignore the answer if the
+	// library was asked before the current hold began.
 	if g.holds() && confirmed > g.confirmed && began >= g.from {
 		g.confirmed = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
@@ -75,9 +75,6 @@ func (g *Grant) ask(ctx context.Context) {
 // askAfterLoss queries a program about a lease that the program has reported as lost. If the
 // program now says that the lease is valid, the hold can resume. That happens, for example, when a
 // former leader is elected again.
-//
-// The answer is ignored if the release has begun or the client is dead. It is also ignored if the
-// client has another grant of the same lock, because the program may then be describing that grant.
 func (g *Grant) askAfterLoss(ctx context.Context) {
 	r, remote := g.lease.(subjects.Remote)
 	if !remote || g.poll() {
@@ -87,6 +84,8 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 		return
 	}
 	g.c.mu.Lock()
+	// If the client has another grant of the same lock, the program's answer may be about that
+	// grant, and must be ignored.
 	replaced := slices.ContainsFunc(g.c.liveGrants(), func(o *Grant) bool { return o != g && o.event.Lock == g.event.Lock })
 	again := !g.release.invoked && !g.c.dead && !replaced
 	if again {
@@ -104,16 +103,14 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 // access sends a message from the holder to the protected resource, and runs f at the moment when
 // the message arrives there. A holder in this process cancels the access if the lock reports the
 // lease as lost.
-//
-// If the holder is a program, this method makes the access on the program's behalf. It first queries
-// the program, and takes the response as the program's decision to go ahead. If the program is
-// paused before it responds, the access happens after the pause, even if the lease has ended by
-// then.
 func (g *Grant) access(f func()) error {
 	ctx := g.lease.Lost()
 	if _, remote := g.lease.(subjects.Remote); remote {
 		ctx = context.Background()
 	}
+	// A program does not access the resource itself, so this method does it on the program's
+	// behalf. Wait for the program to answer a query first, so that a pause of the program delays
+	// the access. The access then happens even if the lease has ended during the pause.
 	if err := g.Refresh(ctx); err != nil {
 		return err
 	}

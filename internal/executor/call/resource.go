@@ -33,7 +33,7 @@ type counters struct {
 }
 
 // read reads the counters of a lock, records the reads, and returns the counters. e is the
-// Grant.event of the reader, which has the lock's name and the fencing token.
+// Grant.event of the holder, which has the lock's name and the fencing token.
 func (r *resource) read(e history.Event) counters {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -47,8 +47,8 @@ const (
 	// maxHandshake is the upper limit for Variant.Handshake, the number of round trips that open a
 	// connection. TCP, TLS and a login together need fewer.
 	maxHandshake = 12
-	// tripsPerConnect keeps Draw from generating connections that are unfairly slow to open. Opening
-	// one takes at most this many times MaxRoundTrip, the longest round trip that the subject
-	// promises to tolerate. That is one round trip each for TCP, TLS and a login.
+	// tripsPerConnect limits how slowly a connection opens in a scenario from Draw. Opening takes
+	// at most this many times MaxRoundTrip, the longest round trip that the subject promises to
+	// tolerate. The limit allows one round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3
 )

@@ -139,8 +139,8 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 
 // validateProbe checks s.Probe, and that the rest of the scenario suits s.Kind.
 func (s Scenario) validateProbe() error {
-	// For these kinds, the subject determines which one is right: a library needs KindLibrary, for
-	// example. The kind of any other workload is not compared with the subject.
+	// A built-in kind must match the subject: a library cannot be probed with KindLeader, for
+	// example. Other kinds are not compared with the subject.
 	builtIn := []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks}
 	switch {
 	case !s.Kind.IsProbe() && s.Probe != nil:

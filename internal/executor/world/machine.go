@@ -63,9 +63,9 @@ func (in *incarnation) TrueAt(local time.Duration) time.Duration {
 	return at
 }
 
-// CertainUntil implements Machine. A change of a lease was noticed at one poll (see Watch), and the
-// first argument is the time of the poll before. The lease is certain only until that earlier poll,
-// because it may have changed at any moment afterwards.
+// CertainUntil implements Machine. It returns "last", the time of the last poll that found the
+// lease unchanged (see Watch). In real time, the lease may have changed at any moment after that
+// poll.
 func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { return last }
 
 // Open implements Machine. If the subject is not a program, Open creates the Locker in this
@@ -112,9 +112,9 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	// Only clients with equal lanes share a process. Client 0 is the one that crashes in probes, so
-	// give it another lane for its next incarnation. A crash does not kill a shared process, so the
-	// next incarnation would otherwise find the state that this one leaves behind there.
+	// The lane is the key by which the pool chooses a shared process. Client 0 is the one that
+	// crashes in probes, so give its next incarnation another lane. A crash does not kill a shared
+	// process, so the next incarnation would otherwise find this one's state there.
 	p.lane.successor = !lane.successor && lane.client == 0
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)
@@ -142,10 +142,8 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 // Watch implements Machine. It starts a goroutine that calls poll at a short interval, and once
 // more when the lock reports the end of the lease.
 //
-// A late poll cannot make a correct lock fail. The time of an expiry is computed from the client's
-// clock, not taken from the poll. If a poll finds the lease lost, the hold is recorded as certain
-// only up to the previous poll. The recorded hold is thus too short rather than too long, and
-// cannot show a false overlap.
+// A late poll cannot make a correct lock fail, because it never lengthens the recorded hold. An
+// expiry is dated by the client's clock, and a loss by the poll before the one that noticed it.
 func (in *incarnation) Watch(l subject.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
 	every := min(max(in.slot.run.Scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 	if _, remote := l.(subjects.Remote); remote {

@@ -22,8 +22,8 @@ import (
 // application. It also remembers the pauses and the clock faults that are in effect, so that a
 // fault which outlasts one process can be applied to the next.
 type programState struct {
-	// The field described is the description of the client's program: its command and its
-	// capabilities. It is nil if the subject is not a program.
+	// "described" has the command and the capabilities of the client's program. It is nil if the
+	// subject is not a program.
 	described *subjects.Program
 	// fakeClock is set if a fault may offset the client's wall clock. It must be set before the
 	// process starts, because clockEnv uses it to decide whether the process needs libfaketime.
@@ -40,7 +40,7 @@ type programState struct {
 	// client sends the messages of the subject protocol to the latest process. It is nil for an
 	// application.
 	client *program.Client
-	// The field earlier names the previous probes that have run in the same process.
+	// "earlier" has the names of the probes that have already run in the same process.
 	earlier []string
 	// stops is the number of pause faults in effect. The client is paused while it is positive.
 	stops int

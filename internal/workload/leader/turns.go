@@ -25,7 +25,7 @@ var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so 
 
 // takesTurns reports whether the history shows replicas that take turns. The work must have passed
 // from one replica to another at least twice, and never while the previous replica was still
-// working. Some replica must also have done two units of work in a row, which shows its usual pace.
+// working.
 func takesTurns(h history.Events, requests []wire.Request) bool {
 	// Ignore everything from the first fault or exit on, because the leader may then rightly
 	// change.
@@ -43,10 +43,11 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 			gaps += units[i].At - units[i-1].At
 		}
 	}
+	// If "gaps" is 0, no turn has two units, so the usual pace of the work is unknown.
 	if len(turns) < 2 || gaps == 0 {
 		return false
 	}
-	opening := kindOfWork(units[0])                   // the kind of unit with which a piece of work begins
+	opening := kindOfWork(units[0])                   // the kind of unit with which a task begins
 	usualGap := gaps / int64(len(units)-1-len(turns)) // the mean time between two units of a turn
 	// The function "intrudes" reports whether the turn that begins with units[i] overlaps the
 	// previous replica's work.
@@ -61,15 +62,14 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 			// its turn was over.
 			return false
 		case kindOfWork(units[1]) != opening:
-			// The first two units differ, so each piece of work has several kinds of unit, such as
-			// "begin" and "end". Suppose that the new replica's turn starts with "end". That
-			// replica began its piece earlier, and the previous replica has worked in the middle of
-			// it.
+			// The first two units differ, so a task has several kinds of unit, such as "begin" and
+			// "end". A turn must then start with "begin". If it starts with "end", the previous
+			// replica has worked in the middle of the new replica's task.
 			return kindOfWork(unit) != opening
 		}
-		// All units are of one kind, so judge by the previous replica's pace. If it left this unit
-		// to the new replica, its own next unit comes late. If its next unit comes about as soon as
-		// usual, it never stopped working.
+		// All units are of one kind, so judge by the previous replica's pace. If that replica
+		// skipped a unit, there is a long gap before its next one. If the gap is about as long as
+		// usual, that replica never stopped working.
 		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
 		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
@@ -79,13 +79,12 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 // fillsIn reports whether another replica worked only in short gaps in the victim's work, doing the
 // units that the victim skipped. A gap is short if it leaves no time for a takeover.
 //
-// Filling in is a sign of replicas that take turns, and one that takesTurns can miss. Without a
-// fault, the victim may win every task. Another replica then gets a task only when a fault delays
+// Such work shows that the replicas take turns, even if takesTurns has found no sign of it. Without
+// a fault, the victim may win every task. Another replica then gets a task only when a fault delays
 // the victim, and the checker would take that work for an overlap.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	// A real leader works several times per ttl, so an application that works that often is taken
-	// to have a leader.
+	// Rule out jobs, and applications that work several times per ttl, as a real leader does.
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
@@ -98,8 +97,8 @@ func fillsIn(p history.Params, h history.Events) (fills bool) {
 			if !slices.ContainsFunc(h, worksInGap) {
 				continue
 			}
-			// If the gap is not the victim's, or is too short for a skipped unit, then two replicas
-			// really were working at the same time.
+			// Only a gap of the victim counts, and only if it is long enough for a skipped unit.
+			// Work in any other gap means that two replicas really were working at the same time.
 			if w.Client != script.Victim || to-from < timing.SkipOverLongest(usual) {
 				return false
 			}

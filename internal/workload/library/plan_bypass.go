@@ -23,13 +23,9 @@ import (
 )
 
 // checkProxied returns an error if the lock seems to reach its server without going through the
-// proxy. The argument "points" lists the requests that an acquire of a free lock sends. Only a live
-// subject that opens its own connections and sends such requests is checked.
-//
-// It plays two probes. In one, the first request of the victim's acquire is held back, so the
-// contender must find the lock free. In the other, the last request is applied and only its reply is
-// held back, so the contender must find the lock taken.
+// proxy. The argument "points" lists the requests that an acquire of a free lock sends.
 func (e *planner) checkProxied(ctx context.Context, points []request) error {
+	// Only a live subject that opens its own connections can bypass the proxy.
 	if len(points) == 0 || e.Simulated() || !e.Subject.RealServer {
 		return nil
 	}
@@ -42,6 +38,9 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		}
 	}
 	for retry := range workload.Attempts {
+		// Play two probes of the victim's acquire. In the first, the proxy holds back the first
+		// request, so the contender must find the lock free. In the second, the proxy holds back
+		// the reply to the last request, so the contender must find the lock taken.
 		results, err := e.Measure(ctx, []script.Probe{
 			at(1, fault.DelayRequest, script.CutsIn),
 			at(len(points), fault.DelayReply, script.Stays),
@@ -52,16 +51,17 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
-		// In the second probe, only a prompt grant to the contender shows that the proxy is
-		// bypassed. Before a late grant, the victim's request may have timed out, and the victim may
-		// have undone its acquire.
+		// In the second probe, a grant to the contender shows a bypass only if the grant is prompt.
+		// A late grant may be correct: the victim's request may have timed out, and the victim may
+		// then have freed the lock.
 		last := results[1]
 		from, to, overtaken := overtakenUnseen(last)
 		prompt := timing.BeforeTimeout(last.Params.RequestTimeout)
 		if takenUnseen(results[0]) || overtaken && to-from < prompt {
 			return e.bypassed()
 		}
-		// Play the probes again only if the grant would have been prompt without the host's stalls.
+		// A late grant may have been late only because the host stalled. In that case, play the
+		// probes again. In every other case, the check has passed.
 		if !overtaken || to-from-last.Params.Stalled(from, to) >= prompt {
 			return nil
 		}
@@ -72,9 +72,8 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 
 // bypassed handles a lock that seems to bypass the proxy. It normally returns a set-up error.
 func (e *planner) bypassed() error {
-	// A lock that has two holders even without faults can fail checkProxied although it uses the
-	// proxy. For such a lock, only mark the exploration as incomplete, so that the two holders are
-	// reported.
+	// If the lock had two holders even without faults, that bug may be why checkProxied failed. A
+	// set-up error would hide the bug, so only mark the exploration as incomplete.
 	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
 		e.Incomplete = executor.ErrBypassed.Error()
 		return nil
@@ -93,8 +92,9 @@ func firstReturn(r *executor.Result, client int) history.Event {
 	return history.Event{}
 }
 
-// takenUnseen reports whether the contender was told that the lock is held before the proxy had
-// delivered any request of the victim. It returns false for a run with a violation.
+// takenUnseen reports whether the victim seems to have taken the lock without the proxy seeing it.
+// That is, the contender was told that the lock is held before the proxy had delivered any request
+// of the victim. A run with a violation does not count, because a bug in the lock may explain it.
 func takenUnseen(r *executor.Result) bool {
 	try := firstReturn(r, script.Contender)
 	return try.Held && r.Outcome.Status != executor.ProbeViolation && !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {
@@ -104,8 +104,8 @@ func takenUnseen(r *executor.Result) bool {
 }
 
 // overtakenUnseen reports whether the contender was granted the lock before the victim's acquire
-// returned. It returns false for a run with a violation. The results "from" and "to" are the times
-// of the fault and of the contender's grant.
+// returned. As in takenUnseen, a run with a violation does not count. The results "from" and "to"
+// are the times of the fault and of the contender's grant.
 func overtakenUnseen(r *executor.Result) (from, to time.Duration, ok bool) {
 	rival := firstReturn(r, script.Contender)
 	own := firstReturn(r, script.Victim)

@@ -19,8 +19,8 @@ import (
 // returns the parent. If nothing matches, the result is that of scriptInstead.
 func (e *planner) lookUp(name string) []workload.Planned {
 	parent := parentName(name)
-	// Save the name for selectsFollowUp, unless the user has named exactly one planned probe that
-	// is not a follow-up.
+	// Save the name for selectsFollowUp if it may select follow-ups. The exact name of a parent
+	// selects only that parent.
 	if name != parent || e.Find(name) == nil {
 		e.followed = append(e.followed, name)
 	}
@@ -32,15 +32,16 @@ func (e *planner) lookUp(name string) []workload.Planned {
 
 // scriptInstead finds a substitute for the named probe if the victim no longer sends any request in
 // the probe's step, for example after a bug fix. The substitute plays the step's script without a
-// fault, and the named probe is listed as not tested. The result is nil if the step is unknown or
-// does have requests, or if the named fault and reaction are never used in that step.
+// fault. The result is nil if there is no substitute.
 func (e *planner) scriptInstead(name string) []workload.Planned {
 	step, variant := workload.SplitName(name)
 	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }
 	plain := e.Find(e.scriptOf[step])
+	// There is no substitute if the step is unknown, or still has requests to probe.
 	if plain == nil || slices.ContainsFunc(e.Plan(), atRequest) {
 		return nil
 	}
+	// The name must have a fault and a reaction that the step would be probed with.
 	for f, reaction := range plain.Probe().FindStep().Faults(fault.Trigger{Nth: 1}, e.Scenario.TTL.D()) {
 		if variant == path.Join(string(f.Effect), string(reaction)) {
 			e.NoteNotTested(name, "the step has no request to probe, so its script was run without a fault")
@@ -64,8 +65,9 @@ func parentName(name string) string {
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
 		if name != parentName(name) {
-			// The name is that of a follow-up. Compare only the part after the parent's name,
-			// because that parent may no longer exist, and lookUp may have selected similar ones.
+			// The name is that of a follow-up, so compare only its continuation or second fault.
+			// The parent's name may differ: if the named parent no longer exists, lookUp has
+			// selected the same fault at other requests of the step.
 			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
 		}
 		return workload.Matches(p, name)

@@ -18,9 +18,8 @@ import (
 // The status of the outcome is executor.ProbeNotReached if a fault did not fire, and is empty
 // otherwise.
 //
-// The placement says which clients may reuse the processes of earlier probes. The last argument is
-// true for a sample, a run from which the lock is measured or probes are planned. The victim of a
-// sample always gets a new process.
+// The argument "at" says which clients may reuse the processes of earlier probes. The argument
+// "measures" is true for a sample, a run from which the lock is measured or probes are planned.
 //
 // The errors are those of executor.Lab.Run. If Play fails, the result has what happened before the
 // error, or is nil.
@@ -40,16 +39,16 @@ func Play(
 	p.second.reaction = p.probe.Second.Reaction
 	p.fault = &p.first
 	if p.first.reaction == script.Long && p.first.Target == victim {
-		// Give the contender a new process, as the victim has. Some libraries make the ID that
-		// identifies a holder from a counter in each process. Two new processes then choose the same
-		// ID, and the probe shows the collision.
+		// Give both the victim and the contender a new process. Some libraries take a holder's ID
+		// from a counter in its process. Two new processes then choose the same ID, and the probe
+		// shows the collision.
 		at = executor.Fresh
 	}
 	// The victim may use a process that serves other probes only if this probe does not disturb that
 	// process.
 	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
-	// A sample needs a new victim too. The runs with a fault have new victims, and the sample must
-	// show the requests that those victims will send.
+	// The victim of a sample needs a new process too. A sample must show the requests that the
+	// victim will send in a run with a fault, where its process is new.
 	keeps := !disturbs && !measures && at != executor.Fresh
 	var r *executor.Result
 	play := func(d *executor.Driver) error {
@@ -102,7 +101,8 @@ func (p *player) play() {
 		// The player halted when the second fault fired. Making that fault the current one ends the
 		// halt; see player.halted.
 		p.fault = &p.second
-		// The fault may have interrupted a challenge, so end the observer's acquires.
+		// The second fault may have fired while the observer was trying the lock, so end the
+		// observer's acquires.
 		p.releaseWithin(p.brief(), p.of[observer]...)
 		p.react()
 		p.recoverWith(nil)
@@ -136,9 +136,8 @@ func (p *player) noteSituation() {
 	}
 }
 
-// result returns what has happened so far. If the simulator has given up on a subject that hangs,
-// the caller passes true. The method then does not read the state of the acquires, because that
-// could call into the subject.
+// result returns what has happened so far. "stuck" is true if the simulator has given up on a
+// subject that hangs.
 func (p *player) result(stuck bool) *executor.Result {
 	r := p.Record(p.began, p.locks, stuck)
 	r.Scenario = p.scenario
@@ -146,6 +145,7 @@ func (p *player) result(stuck bool) *executor.Result {
 	r.Params.Strict = p.probe.Strict
 	r.Outcome.Steps = p.steps
 	r.Outcome.Situation = p.situation
+	// Reading the state of an acquire may call into the subject, so skip that if the subject hangs.
 	if own := p.of[victim]; len(own) > 0 && !stuck {
 		// The victim's first acquire shows what the lock's leases offer.
 		s := own[0].Status()

@@ -62,9 +62,9 @@ func (p *player) takeOver() {
 		p.heal()
 		p.goOn()
 	case info.Span == faulttable.Instant && info.OnStore():
-		// This fault destroys what was written to the store, for example by a failover that loses
-		// the latest writes. The failover comes at the end of the fault. Let the victim's call
-		// finish before that end, so that there is a write to lose.
+		// This fault destroys writes to the store when it ends, for example by switching to a copy
+		// of the store that lacks the latest writes. Let the victim's call finish first, so that
+		// there is a write to lose.
 		p.finish(p.of[victim]...)
 		p.heal()
 		p.goOn()
@@ -94,8 +94,8 @@ func (p *player) contend() {
 	}
 	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
-		// Let the fault last for a whole period, even if the contender got the lock at once. The
-		// victim's message then arrives later than a lease can last without renewal.
+		// Let the fault last for a whole period, even if the contender got the lock at once.
+		// Whatever the fault holds up is then late by at least the length of a lease.
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now())
 	}
 	p.unblock()
@@ -155,9 +155,9 @@ func (p *player) cutIn() {
 // lock has a loss signal, the fault then lasts for up to another period, until the victim gets the
 // signal.
 //
-// The contender asks for the lock only after the expiry. Some libraries make the ID that identifies
-// a holder from a counter of attempts. A contender that has not polled then gets the same ID as the
-// victim, and the probe shows the collision.
+// The contender asks for the lock only after the expiry, so that its first attempt succeeds. Some
+// libraries take a holder's ID from a count of its attempts. The contender then gets the same ID as
+// the victim, and the probe shows the collision.
 func (p *player) outlast() {
 	if p.fault.Target == fault.Store {
 		// Nobody can acquire the lock until the store is back.
@@ -201,8 +201,8 @@ func (p *player) overlap() {
 		}
 		return
 	}
-	// Cancel the first call. If that call does not return, the new acquire is in effect made by a
-	// second thread.
+	// The victim does not hold the lock, so cancel its call and acquire again. If the canceled call
+	// does not return, the two calls run at the same time, like calls of two threads.
 	p.interrupt()
 	// Some locks let all threads of a client share the lock, so that both acquires could rightly be
 	// granted. With such a lock, wait for the first call to end.
@@ -248,11 +248,12 @@ func (p *player) unblock() {
 	blocked := waiting(rival)
 	p.heal()
 	p.settle()
-	// The contender's request may have waited in the store, behind an open transaction of the victim.
-	// The lock is then granted only now, but the lease may count from when the request was sent.
-	// Release a lease that is mostly over, because it might expire before it is challenged.
+	// The contender's request may have waited in the store, behind an open transaction of the
+	// victim. The lock is then granted only now, but the lease may count from when the request was
+	// sent.
 	if blocked {
 		p.wait(p.brief(), none(waiting, rival))
+		// Release a lease that is mostly over. It might expire before the observer tries the lock.
 		if left := status(rival).Validity; left > 0 && left < timing.MinRivalValidity(p.Lease) {
 			p.release(rival)
 		}
@@ -263,8 +264,8 @@ func (p *player) unblock() {
 // player.settled defines it.
 func (p *player) settle() {
 	if p.fixed() {
-		// Unlike p.await, p.wait is not extended when the host stalls. A fixed lease would expire
-		// during a longer wait.
+		// A fixed lease could expire during a long wait. p.await waits longer when the host stalls,
+		// so use p.wait instead.
 		p.wait(timing.FixedSettle(p.Lease), p.settled)
 	} else {
 		p.await(p.brief(), p.settled)

@@ -81,8 +81,8 @@ func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)
 		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Skip lines
-		// with a space, to leave out goroutine headers and file positions. That also skips a call
-		// with several arguments, so the result may be an outer function.
+		// with a space, to leave out goroutine headers and file positions. A call with several
+		// arguments has a space too, so the result may be a caller of the stuck function.
 		name, _, call := strings.Cut(line, "(")
 		if call && strings.Contains(name, "/") && !strings.Contains(line, " ") {
 			return "in " + line[:strings.LastIndex(line, "(")]

@@ -126,8 +126,8 @@ func (w *worker) holdLong(g *call.Grant) {
 	}
 	w.release(g)
 	if kept && w.promises.RenewalOff && w.workload.Abandon > 0 {
-		// No fault has ended the lease. The lock can turn renewal off, and the workload allows a client
-		// to abandon a lease, so bring about an expiry in that way.
+		// No fault has ended the lease, so there has been no takeover yet. Bring one about by
+		// abandoning a lease that is not renewed.
 		w.letExpire()
 	}
 }
@@ -135,9 +135,9 @@ func (w *worker) holdLong(g *call.Grant) {
 // releaseLate releases g, a lease of lock 0 that has already ended. That tests that a late release
 // does not free the lock of the next holder.
 //
-// releaseLate waits until another client has been granted the lock, and then releases g. The
-// second argument is the end of the fault that cut c0 off. The third is the time at which c0
-// releases g even without a new holder. Both are true times.
+// releaseLate waits until another client has been granted the lock, and then releases g. "from" is
+// when the fault that cut c0 off ends. "to" is when c0 releases g even without a new holder. Both
+// are true times.
 //
 // The wait also tests the loss signal. If the lock has not signaled the loss by the time of the
 // release, the checker can tell that the signal is late.
@@ -146,7 +146,7 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil {
 		return
 	}
-	// Wait for a new holder. The next client that is granted the lock clears w.overdue, in worker.use.
+	// Set the flag w.overdue, and wait until a new holder of the lock clears it in worker.use.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return

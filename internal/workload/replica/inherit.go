@@ -31,8 +31,8 @@ var inherited = []string{
 // variables the tools would find nothing. An empty value means that the variable gets no default.
 func toolDirs(home string) map[string]string {
 	in := filepath.Join
-	// Ignore the errors. These two calls fail if there is no home directory, and in that case
-	// inheritedVariables does not use the defaults in the result.
+	// UserCacheDir and UserConfigDir fail if there is no home directory. Their errors can be
+	// ignored, because inheritedVariables then uses none of the default directories.
 	cache, _ := os.UserCacheDir()
 	config, _ := os.UserConfigDir()
 	xdg := func(name, otherwise string) string {

@@ -27,8 +27,8 @@ func (g *Group) runLoad(ctx context.Context, env *environment) {
 func (g *Group) throttle(p *live.Process) {
 	// pollInterval is the time between two tests of whether the load must wait.
 	const pollInterval = 50 * time.Millisecond
-	// Leave the command alone for its first second. A command that exits so soon need not be
-	// suspended, because runLoad does not start it again while the load must wait.
+	// Do not suspend the command in its first second. A short command can simply finish, because
+	// runLoad does not start it again while the load must wait.
 	for delay := time.Second; ; delay = pollInterval {
 		select {
 		case <-p.Done():

@@ -15,9 +15,10 @@ import (
 func secretsOf(a *subjects.Application) *redact.Redactor {
 	secrets := redact.FromProcess()
 	// Search each word of the command as a command line of its own, because a word may be a shell
-	// script. Also search the command as a whole, because a flag and its secret value may be separate
-	// words. The loop puts the whole command together in lines[2].
+	// script.
 	lines := append([]string{a.Setup, a.Load, ""}, a.Command...)
+	// Also search the whole command, because a flag and its secret value may be separate words. Put
+	// the whole command together in lines[2].
 	for _, word := range a.Command {
 		if strings.Contains(word, " ") {
 			word = `"` + word + `"`

@@ -27,15 +27,15 @@ type load struct {
 	// The list "printed" has the first replica.MaxLines lines of the load's output, from which that
 	// pattern is learned. Only At and Detail are set in each event.
 	printed history.Events
-	// The field last is the time at which the load last reported a submitted task, or 0.
+	// "last" is the time at which the load last reported a submitted task, or 0.
 	last time.Duration
 	// paused reports whether the script has paused the load; see pauseLoad.
 	paused bool
 }
 
-// The method "ignored" returns the last line of the load that might name a task but is not tracked,
-// or "" if there is none. Such a line has a digit, and does not match l.submits, which must not be
-// nil. The report shows the line as a warning to the user.
+// The method "ignored" returns the last line of the load that has a digit but does not match
+// l.submits, or "" if there is none. Such a line may name a task that the history lacks, so the
+// report shows it to the user. l.submits must not be nil.
 func (l *load) ignored() string {
 	for _, line := range slices.Backward(l.printed) {
 		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
@@ -58,8 +58,9 @@ func (g *group) loadMustWait() bool {
 	// load resumes once no task has been submitted or has begun for this long.
 	const quiet = 2 * time.Second
 	return g.tasksShow(func(l *worklog.TaskLog) bool {
-		// An empty profile says that the ends of tasks are not visible. Unfinished then returns
-		// only the tasks that have not begun.
+		// Pass an empty profile on purpose, in place of the measured one. Unfinished then returns
+		// only the tasks that have not begun, and BacklogEnd considers only the tasks that the load
+		// has reported.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
 		return g.load.paused || behind && g.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet
@@ -123,10 +124,9 @@ func (g *group) learnSubmissions() {
 // submitPattern returns a regular expression for the lines with which the load reports its tasks. The
 // expression has one group, which captures the ID. The result is nil if no pattern is found.
 //
-// Each line that contains the ID of a known task is generalized into a candidate pattern. A single
-// match may be chance, so the result is the first candidate that also captures the ID of a second
-// task. For example, given the tasks 1 and 2, the line "INSERT 0 1" yields a candidate, but that
-// candidate is confirmed only if there is also a line such as "INSERT 0 2".
+// Each line with the ID of a known task yields a candidate pattern. One match may be chance, so the
+// result is the first candidate that also captures the ID of a second task. For example, the line
+// "sent 1" of task 1 yields a candidate, and the line "sent 2" of task 2 confirms it.
 func submitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
 	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {

@@ -56,9 +56,9 @@ func Play(
 // Params returns the parameters with which the history of the probe s.Probe is checked; see
 // replica.Params. s must have an application.
 //
-// If the length of the application's lease is unknown, s.TTL stands in for it. The profile's
-// Takeover would be a poor estimate. It says how long it took until an interrupted task began
-// again, and a queue may hand a task out again long after the lease has expired.
+// If the length of the application's lease is unknown, s.TTL stands in for it. The measured time
+// until an interrupted task begins again (Profile.Takeover) would be a poor estimate. A queue may
+// hand a task out again long after the lease has expired.
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)

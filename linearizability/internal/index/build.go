@@ -21,8 +21,8 @@ type builder struct {
 	processes map[int]*process
 	// open has, for each client, the calls that are in progress.
 	open map[int][]*Call
-	// The map active has, for each client, the grants that have not ended by a release, a loss
-	// signal or a crash. An expiry does not remove a grant; see endHold.
+	// "active" has, for each client, the grants that have not ended by a release, a loss signal or
+	// a crash. An expiry does not remove a grant; see endHold.
 	active map[int][]*Grant
 }
 
@@ -34,8 +34,8 @@ type process struct {
 	// crashes is how often the client had crashed before the first event of the process. Any
 	// further crash ends the process.
 	crashes int
-	// The field ended is true if an acquire or a release had an unknown outcome. The process must
-	// not acquire again after that.
+	// "ended" is true if an acquire or a release had an unknown outcome. The process must not
+	// acquire again after that.
 	ended bool
 }
 
@@ -120,9 +120,9 @@ func (b *builder) add(i int, e *history.Event) error {
 	case history.OpCrash:
 		b.crash(i, e)
 	case history.OpGiveUp:
-		// A give-up cancels the calls that its process has open on the lock. Calls that only probes
-		// make, such as a reentrant acquire, belong to no process. Any give-up of their client on
-		// the lock cancels them.
+		// A give-up says that the caller has abandoned its acquire. Cancel the open calls of that
+		// process on the lock. Also cancel the client's calls on the lock that belong to no
+		// process. Only probes make such calls, for example a reentry.
 		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
 	default:
 		return b.update(i, e, g)
@@ -131,8 +131,8 @@ func (b *builder) add(i int, e *history.Event) error {
 }
 
 // addOfProbe handles an event that matters only in a probe (see history.Op.OfProbe), and ignores it
-// in any other run. Some of these events begin, cancel or end a call, such as a manual renewal or a
-// reentrant acquire. Only those calls are added to the index.
+// in any other run. The event is indexed only if it begins, cancels or ends a call, such as a
+// manual renewal or a reentry.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
 	case !b.params.Kind.IsProbe():
@@ -262,8 +262,8 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
 		k.Canceled = k.From
 	}
-	// An acquire must not wait at all if its process made the client's latest close. Its own invoke
-	// then counts as the moment of giving up.
+	// If this process made the client's latest close, it is acquiring with a client that it has
+	// closed itself. Such an acquire must not wait, so it counts as given up at its invoke.
 	closes := b.closes[e.Client]
 	if e.Op == history.OpAcquire && len(closes) > 0 && b.Events[closes[len(closes)-1]].Process == e.Process {
 		k.GiveUpEvent = i
@@ -276,9 +276,9 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	return k
 }
 
-// The method end ends each open call k of e's client for which matches(k) is true. e is either the
-// result of those calls or a crash, which leaves them without a result. The method returns the last
-// call that it ended, or nil if there was none.
+// The method "end" ends each open call k of e's client for which matches(k) is true. e is either
+// the result of those calls or a crash, which leaves them without a result. The method returns the
+// last call that it ended, or nil if there was none.
 func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *Call) {
 	for _, k := range b.open[e.Client] {
 		if matches(k) {
@@ -295,8 +295,8 @@ func (b *builder) end(i int, e *history.Event, matches func(*Call) bool) (last *
 	return last
 }
 
-// addAttempt adds k to the Attempts of its lock if k is an acquire that gave no grant, or if the
-// result of k names a holder.
+// addAttempt adds k to Lock.Attempts in two cases: k is an acquire that gave no grant, or the
+// result of k says who holds the lock.
 func (b *builder) addAttempt(k *Call) {
 	// An acquire that the store never applied cannot have changed the lock, so it does not count.
 	ungranted := k.Op == history.OpAcquire && !k.Succeeded() && !k.Result.NotApplied
@@ -306,16 +306,16 @@ func (b *builder) addAttempt(k *Call) {
 	}
 }
 
-// cancel records that e asks some open calls of its client to return. The predicate matches selects
-// those calls. e is a give-up, a cancellation or the invoke of a close.
+// cancel marks each open call k of e's client as canceled, if matches(k) is true. e is a give-up, a
+// cancellation or the invoke of a close.
 func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 	for _, k := range b.open[e.Client] {
 		if !matches(k) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
-		// If k is an acquire, make e the event that tells it to stop waiting, unless an earlier give-up
-		// has told it so. An earlier close is replaced.
+		// Record e as the event that tells an acquire to stop waiting. If such an event is recorded
+		// already, keep it if it is an OpGiveUp, and otherwise replace it.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}
@@ -367,9 +367,9 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 		g.Extended = max(g.Extended, sent)
 	case e.Op == history.OpRenew && e.Phase == history.Fail:
 		g.addLoss(i)
-		// g.Refusal is the first failed renewal that proves that the store has dropped the lease. A
-		// renewal that was invoked at the very instant of the grant may have preceded the grant, so
-		// let a later failure replace it.
+		// A failed renewal may prove that the store has dropped the lease. g.Refusal keeps the
+		// first such failure. But replace a renewal that was invoked at the very instant of the
+		// grant, because it may have preceded the grant.
 		first := g.Refusal == &noCall || g.Refusal.From <= g.Acquire.To
 		// A library may refuse to renew an expired lease without asking the store. So a failure
 		// proves something only if the lease cannot have expired by the holder's clock.
@@ -409,8 +409,8 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		}
 		g.Expire = Never
 		g.Lost = Never
-		// An OpAsk event just before this one may have set Confirmed in the old hold. That answer
-		// was about the resumed lease, so clear the field.
+		// h is the hold that has ended. An OpAsk event just before this event may have marked h as
+		// confirmed. That answer was really about the new hold, so remove the mark from h.
 		h.Confirmed = 0
 		// The new hold gets no token, because the library may have taken a new lease.
 		b.beginHold(i, e, g)

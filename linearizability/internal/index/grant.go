@@ -9,8 +9,8 @@ import (
 
 // A Grant collects everything that a history records about one successful acquire and its lease.
 //
-// Its calls are never nil. A call that was not made, such as the Release of a grant that was never
-// released, is a placeholder whose times are Never and whose events are -1.
+// The fields of type *Call are never nil. A call that was not made, such as the Release of a grant
+// that was never released, is a placeholder whose times are Never and whose events are -1.
 type Grant struct {
 	// ID is the number that the history gives the grant. The numbers start at 1.
 	ID int64
@@ -28,9 +28,9 @@ type Grant struct {
 	Release *Call
 	// Renewal is the last renewal that succeeded.
 	Renewal *Call
-	// Refusal is the first renewal that failed while the lease cannot have expired by the holder's
-	// clock. Such a failure proves that the store no longer had the lease. A later failure proves
-	// nothing, because a library may refuse to renew an expired lease without asking the store.
+	// Refusal is the first failed renewal that proves that the store no longer had the lease. A
+	// failure proves that only if it came before the lease could expire by the holder's clock.
+	// After an expiry, a library may refuse to renew without asking the store.
 	Refusal *Call
 	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
 	// among them.
@@ -74,7 +74,7 @@ type Ending struct {
 	// count.
 	Crash time.Duration
 	// Closed is when the client was closed, if the lease had expired by then and the loss signal
-	// was still due. A closed client need not get that signal any more.
+	// was still due. The lock need not send that signal after the close.
 	Closed time.Duration
 }
 
@@ -92,8 +92,8 @@ type Bounds struct {
 	// Retaken is the earliest time at which the client may have retaken the lease, or Never.
 	Retaken time.Duration
 	// Kept is the time until which the client certainly had the lock, either through this grant or
-	// through a retake. Kept can be later than Expiry, because a retake may end the grant but does
-	// not free the lock for others. Kept is 0 if the lock promises NoRetake.
+	// through a retake. Kept can be later than Expiry: if a retake ends this grant, the client
+	// still has the lock. Kept is 0 if the lock promises NoRetake.
 	Kept time.Duration
 	// KeptMode is the time until which the client certainly had the lock in the mode of this grant.
 	// It is earlier than Kept if the client may have retaken the lease in shared mode, which lets
@@ -102,17 +102,17 @@ type Bounds struct {
 	// Tampered is the first time, at or after Extended, at which something other than a client
 	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
-	// Rank orders the grant among the other grants, or is 0 if the order is unknown. It equals
-	// Token if the lock promises tokens and the grant precedes all tampering. The tokens of grants
-	// after tampering give no order, because tampering may reset them.
+	// Rank orders the grant among the lock's other grants. It equals Token, or is 0 if the order is
+	// unknown. The order is unknown if the lock promises no tokens, and after tampering, which may
+	// reset the tokens.
 	Rank uint64
 
 	// Reacquired means that this grant may itself be a retake of a lease that the client already
 	// had.
 	Reacquired bool
-	// Merged means that the lease may have been retaken before the acquire, a renewal or the
-	// release of this grant returned. The result of that call may then describe the retake, and not
-	// this grant.
+	// Merged means that a call of this grant (its acquire, a renewal or its release) may have
+	// returned after a retake. The result of that call may then describe the retake, and not this
+	// grant.
 	Merged bool
 	// MayEndEarly means that tampering or another call of the same client may have ended the lease
 	// before the release of this grant did.

@@ -78,18 +78,19 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 }
 
 // grantsToOthers counts the grants of k's lock to other clients, from the time "from" to the end of
-// the wait k. The count is exact if it exceeds the given limit, and may otherwise be too high.
+// the wait k. If k is a reader, grants to other readers count only up to readersUntil.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
-		// No violation is possible, so save the work of looking at each grant.
+		// No violation is possible, so save the work of looking at each grant. This count may be
+		// too high, but it is still within the limit.
 		return hi - lo
 	}
 	n := 0
 	for _, g := range x.ByName[k.Lock].Grants[lo:hi] {
-		// If k is a reader, grants to other readers count only up to readersUntil. A reader that
-		// polls needs some time to notice that it may share the lock. Any number of other readers
-		// may be granted the lock in that time, without delaying k.
+		// A reader that polls needs some time to notice that it may share the lock. Any number of
+		// other readers may be granted the lock in that time, without delaying k. So the caller
+		// sets readersUntil to that long before the end of the wait.
 		if g.Client != k.Client && (g.Mode.Excludes(k.Mode) || g.Acquire.To <= readersUntil) {
 			n++
 		}
@@ -150,7 +151,8 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 func placedBy(k *index.Call, p *history.Params) time.Duration {
 	at := k.From + timeToEnqueue(p, k.Client)
 	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
-		// Even a client that is not paused may run up to NoticeSlack late.
+		// StrictOrder applies as soon as the waiter has its place, without the margin FairAfter.
+		// Allow only NoticeSlack, by which even a client that is not paused may be late.
 		return at + p.NoticeSlack
 	}
 	return at + p.Promises.FairAfter
@@ -192,8 +194,8 @@ func (x *checker) overtakenAtAll(
 //
 //   - A try may overtake. So may a blocking acquire whose time to wait has run out, because it may
 //     end with one last try.
-//   - A takeover may overtake, because after an expiry the lock may go to the client that has
-//     watched the lease for longest.
+//   - A takeover may overtake. Each waiter may time the lease by itself, so the first waiter in the
+//     queue need not be the first to find the lease expired.
 //   - A wait is exempt if more than one other client was disturbed during the wait, because a lock
 //     may reorder its queue after several waiters at the front have stopped responding.
 func (x *checker) overtakenAfterRelease(
@@ -214,11 +216,11 @@ func (x *checker) overtakenAfterRelease(
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
-		// g has passed k, which is wrong unless g was a try, had reached its wait limit, or may
-		// have been a takeover. A takeover is ruled out if g is a reader that joined another
-		// reader, or if the lock had been released.
+		// g has passed k, which is allowed if g may have been a takeover. g was no takeover if it
+		// is a reader that joined another reader, or if the lock had been released.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
+		// Passing k is also allowed for a try, and for an acquire that had reached its wait limit.
 		tried := g.Acquire.Try || x.ReachedLimit(g.Acquire)
 		if (joined || releasedBy(all[:i], g.Acquire.To)) && !tried {
 			return g, index.NotExempt
@@ -232,8 +234,8 @@ func (x *checker) overtakenAfterRelease(
 func releasedBy(grants []*index.Grant, at time.Duration) bool {
 	last := grants[len(grants)-1]
 	for _, g := range slices.Backward(grants) {
-		// Also require a release by the readers that shared the lock with the last grant. They come
-		// directly before that grant, and have the same token.
+		// If the last grant is a reader's, the readers that shared the lock with it must have
+		// released too. Their grants come directly before the last grant, and have the same token.
 		if g != last && (g.Mode == history.Exclusive || g.Token != last.Token) {
 			break
 		}

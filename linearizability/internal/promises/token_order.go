@@ -90,7 +90,7 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 		downgraded := g.Acquire.Result.OldToken
 		switch {
 		case latest != nil && g.Acquire.To < latest.Sent:
-			// The grant latest was requested after g had returned, but has a smaller token.
+			// The grant "latest" was requested after g had returned, but has a smaller token.
 			x.violate(lock, latest.Acquire.To, 0, []int{g.Acquire.Ended, latest.Acquire.Began, latest.Acquire.Ended},
 				"c%d acquired %s with token %d at %s (grant %d); "+
 					"c%d requested it at %s and got token %d (grant %d), which is not greater",

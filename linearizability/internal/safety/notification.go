@@ -60,12 +60,13 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if p.Permits() == 1 {
 		return true
 	}
-	// In a semaphore, rival has replaced another hold only if all permits were taken when rival
-	// began. The history does not say which hold was replaced. Assume that h was, if the lock
-	// renews its leases and a fault may have stopped the renewals of h.
+	// In a semaphore, the rival has replaced a hold only if all permits were taken when the rival's
+	// hold began. Collect the holds of that moment.
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
+	// The history does not say which of those holds was replaced. Assume that h was, if the lock
+	// renews its leases and a fault may have stopped the renewals of h.
 	scope, _ := p.FaultScope(h.Client, rival.From)
 	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
@@ -73,8 +74,8 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 // showsLossUntil returns the time until which the rival's hold proves that the holder of h does not
 // have the lock. The result is Never if the proof does not end.
 func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
-	// The rival may have had the lock before h, and have learned of its grant late. The end of the
-	// rival's hold then leaves no reason to think that h has lost the lock.
+	// The rival may have had the lock before h, and have learned of its grant late. In that case h
+	// may never have lost the lock, so count only the time until the rival's hold ends.
 	if p.MayPrecede(rival, h) {
 		return rival.To
 	}
@@ -95,16 +96,16 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
 	from := rival.From
 
-	// The hold must end within p.Period, which is about one ttl. A network fault is no reason to
-	// take longer, because a client needs only its own clock to see that its lease has run out.
-	// Time does not count while the client is paused, or is in a reentry that began before the
-	// rival's hold.
+	// The time limit for ending the hold does not run while the client is paused. Nor does it run
+	// during a reentry that began before the rival's hold.
 	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
 			gaps = append(gaps, k.Span)
 		}
 	}
+	// The hold must end within p.Period, which is about one ttl. A network fault is no reason to
+	// take longer, because a client needs only its own clock to see that its lease has run out.
 	if end := min(h.To, to); p.Exceeds(from, end, p.Period, gaps...) {
 		s.Kind = verdict.ToldLate
 		s.At = end
@@ -161,8 +162,8 @@ func workEndsWithLease(p *timeline.Pass) {
 }
 
 // leaseEnd returns the latest time at which a replica's lease can end, or Never if that is unknown.
-// It judges by the replica's last request up to the given time, because nothing can have renewed
-// the lease since. The second result describes the end, for use in a message.
+// A lease is renewed only by a request, so leaseEnd judges by the replica's last request up to the
+// given time. The second result describes the end, for use in a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastRequest(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
@@ -172,8 +173,8 @@ func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration
 	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
-		// At best the request was a renewal, which lasts for the declared ttl. This reasoning needs
-		// a lock whose renewals were seen as requests. Any other lock may have renewed unseen.
+		// At best the request was a renewal, so the lease ends at most one ttl later. That holds
+		// only if the lock's renewals show up as requests (renewsVisibly).
 		return q.Time() + p.TTL, "its lease had ended"
 	}
 	return index.Never, ""

@@ -80,9 +80,9 @@ func runsOnce(p *timeline.Pass) {
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// Take the attempts up to and including this repetition, and leave out those that were
-			// interrupted before the repetition began. At-least-once delivery explains the
-			// repetition only if no more attempts remain than are allowed.
+			// "whole" has the attempts that count against the allowed number under at-least-once
+			// delivery. They are this repetition and the earlier attempts, except for those that
+			// were interrupted before this repetition began.
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
@@ -112,10 +112,10 @@ func noneIsLost(p *timeline.Pass) {
 	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
-	// The replicas get a timeout, limits.TaskTimeout, in which to finish the tasks. While they work
-	// off a backlog, a task may just be waiting in the queue. So the timeout counts from the end of
-	// the backlog, or from the start of the drain if that is later. The backlog lasts for as
-	// long as the replicas keep beginning new tasks of the load.
+	// The replicas have a backlog for as long as they keep beginning new tasks of the load. During
+	// a backlog, an unfinished task may just be waiting in the queue. So the timeout for finishing
+	// the tasks counts from the end of the backlog, or from the start of the drain if that is
+	// later.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
 	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
 	atMostOnce := p.Contract.Delivery == history.AtMostOnce
@@ -161,9 +161,9 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// No replica has begun a task after the time in the variable since. That is no failure if no
-	// task has been submitted meanwhile. The history shows the submissions only if the load prints
-	// the IDs of its tasks.
+	// No replica has begun a task after the time "since". That is no failure if no task has been
+	// submitted meanwhile. The history shows the submissions only if the load prints the IDs of its
+	// tasks.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
