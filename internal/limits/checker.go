@@ -27,13 +27,13 @@ const (
 
 // Stalls.
 
-// LongStall is the total length of stalls that may cost a correct lock its lease. A holder that
-// renews two thirds into its lease has only the last third to spare. The checker, the workloads and
-// package explore all use this limit to decide whether stalls may explain a lost lease.
+// LongStall is a threshold for the total length of stalls. Stalls that take longer may cost a
+// correct lock its lease, because a holder that renews two thirds into its lease has only the last
+// third to spare. The checker, the workloads and package explore all use this threshold.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
-// RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. If the
-// host stalls for longer during a call, the stall may have made a request of that call time out.
+// RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. A stall
+// that is longer than this headroom may make a request time out.
 func RequestHeadroom(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
 // Leases.
@@ -52,23 +52,23 @@ func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 
 // at the time of the grant.
 func ShortestRenewedLease(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// OldestGrantRequest helps to estimate when a lease started. The estimate is normally the time of
-// the last request of the acquire. But that request may be a watch, which was sent long before the
-// lock became free. So the request counts as at most this old when the acquire returns.
+// OldestGrantRequest limits how far back the start of a lease is dated from the return of its
+// acquire. The checker assumes that a lease starts with the last request of the acquire. That date
+// needs a limit, because the request may be a watch, sent long before the lock became free.
 func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 
 // LeaseStartSlack is how long before the last request of an acquire its lease may have started. An
 // attempt may take several requests, and the lease may count from the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// TakeoverWindow is how long after a fault another client may still take the lock over because the
-// fault kept the holder from renewing. If nobody has taken over by then, the holder has had time to
-// renew again. The argument is [Timing.Expiry].
+// TakeoverWindow is how long after the end of a fault a takeover can still be blamed on that fault.
+// After that time, the holder has had the chance to renew its lease again. The argument is
+// [Timing.Expiry].
 func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
 
 // Tied reports whether the profile m shows a lock that ends with its holder's connection or process.
-// The sign of such a lock is that a crash frees it long before the ttl has passed, and that its
-// measured lease is short or absent.
+// A crash frees such a lock long before the ttl has passed, so m.Takeover and m.Lease are both far
+// below the ttl.
 func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
@@ -94,8 +94,8 @@ func MeasuredLeaseKind(m history.Profile, ttl time.Duration) history.LeaseKind {
 // recorded only after the fault has been undone.
 func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
-// ShortestWait is how long a blocking acquire must wait before it may report that the lock is
-// held. An acquire that gives up within half a polling interval has not waited to ask again.
+// ShortestWait is how long a blocking acquire must wait before it may report that the lock is held.
+// An acquire that gives up sooner has not even waited for its next poll.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
 // Timing has the limits that depend on a lock's profile. The script of a probe takes the lengths of
@@ -154,8 +154,9 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	t.Release = t.Period / 4
 	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
 
-	// Unblock is capped at ShortestLease, because a longer limit would hide that a waiter had to wait
-	// for an expiry. The cap is raised if waiters need longer than that to notice a release.
+	// Allow the time for a release and a wake-up, but cap it. A limit above ShortestLease would hide
+	// that a waiter had to wait for an expiry. The cap is higher only if a waiter needs more than
+	// ShortestLease to notice a release.
 	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.
@@ -169,7 +170,7 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	t.Brief = ttl - renewalDue - ttl/6
 
 	// A write whose outcome is unknown may block the lock for one Period, and its retry for another.
-	// Allow twice their sum, plus the time to notice the free lock.
+	// Double those two Periods as a margin, and add the time to notice the free lock.
 	t.livenessTimeout = 4*t.Period + notice
 	return t
 }
@@ -225,8 +226,8 @@ func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 
 // longestWorkGap is the longest gap between two units of work across which a replica is assumed to
-// have kept the lock. In a gap of more than half the ttl, the replica could have lost the lock and
-// got it back. The limit is higher for a replica whose usual gaps are longer than that.
+// have kept the lock. It is half the ttl, because in a longer gap the replica could have lost the
+// lock and got it back. For a replica that works rarely, it is longestUsualGap instead.
 func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	if w.Job {
 		// A job takes the lock once, works, and exits, so it has the lock across any gap.
@@ -307,7 +308,7 @@ func Failover(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
 }
 
-// LongestRetryGap is the longest gap between two acquires of a client for which both still count as
-// one wait for the lock. The argument is the time limit for such a wait. A client that asks less
-// often cannot be expected to get the lock within that limit.
+// LongestRetryGap is the longest gap between two acquires of a client that count as one wait for the
+// lock. waitLimit is the time limit for such a wait. A client that leaves longer gaps cannot be
+// expected to get the lock within waitLimit.
 func LongestRetryGap(waitLimit time.Duration) time.Duration { return waitLimit / 2 }

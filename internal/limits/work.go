@@ -22,9 +22,9 @@ type WorkInterval struct {
 	// After is the time of the process's last unit of work before From. If there is none, it is the
 	// time at which the process started.
 	After time.Duration
-	// MayContinue reports that this interval may really be a part of the previous interval of its
-	// process. Without the time in which the host stalled, the gap between the two would have been
-	// too short to separate them.
+	// MayContinue reports that only a stall of the host separates this interval from the previous
+	// interval of its process. The gap between the two, minus the stalls, is at most longestWorkGap.
+	// So the two may really be one interval.
 	MayContinue bool
 }
 

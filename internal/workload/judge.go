@@ -50,13 +50,15 @@ func Judge(ctx context.Context, r *executor.Result) {
 	}
 }
 
-// mayShareByDesign reports whether the lock of the probe p may be designed to let two threads of a
-// client hold it at once. Only then should the user be advised to declare SharedByThreads. For any
-// other lock, two threads that hold it at once are a bug, which that advice would hide.
+// mayShareByDesign reports whether the lock of the probe p might let two threads of a client hold it
+// at once on purpose. Only then should the user be advised to declare SharedByThreads. In any other
+// lock such sharing is a bug, which the advice would hide.
 func mayShareByDesign(p *script.Probe) bool {
-	// The script Threads tests for that design, and the profile has the result. The script is empty if
-	// explore.Check has made p up for a history that came without its scenario. The design cannot be
-	// ruled out then.
+	// The profile says whether such sharing is declared or was measured. The script Threads is
+	// that measurement, so it cannot rely on the profile.
+	//
+	// An empty script means that the history came without its scenario (see explore.Check). Nothing
+	// is known about the lock then.
 	return p.Profile.SharedByThreads || p.Script == script.Threads || p.Script == ""
 }
 

@@ -114,8 +114,8 @@ func (m Mechanism) SameCall(other Mechanism) bool {
 func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	f := r.Scenario.Probe.Fault
 	m = Mechanism{Call: LockCall, Trigger: AnyFault, Symptom: s.Kind, Declare: s.Declare}
-	// With --strict, a limitation is graded as a violation, so look at s.Lacks too. That field
-	// names the ability that the lock would need to prevent the symptom.
+	// A limitation is a symptom that the lock has no means to prevent. The grade alone does not
+	// identify one, because --strict grades it as a violation. s.Lacks is set even then.
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case m.Undeclared():
@@ -158,10 +158,10 @@ type Grouping struct {
 	// Set IDPerProbe if the subject's calls cannot be seen, so that only the fault tells bugs
 	// apart.
 	IDPerProbe bool
-	// SameCause compares the mechanisms of two bugs with the same symptom, and reports whether the
-	// bugs probably have the same cause. The argument simpler belongs to the bug with the simpler
-	// probe. If the cause is the same, the report lists the bug of m under the finding of the
-	// simpler bug. That changes no ID. SameCause must not be nil.
+	// SameCause reports whether two bugs with the same symptom probably have the same cause. It gets
+	// the mechanism of each bug; "simpler" is that of the bug with the simpler probe. If the result
+	// is true, the report lists the other bug under the finding of the simpler one. That changes no
+	// ID. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
 	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another. If it
 	// is false, package explore also compares the probes of the two bugs; see failure.simplifiesTo

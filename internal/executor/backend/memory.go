@@ -20,8 +20,8 @@ func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	// Connection.Baseline lets a benchmark time a bare write. It gets a separate store, so that
-	// clients that watch the locks do not slow those writes down.
+	// Connection.Baseline lets a benchmark time a bare write. Those writes go to a separate store, so
+	// that clients that watch the locks do not slow them down.
 	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
 	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
 	return &Servers{Description: "in-process memory store", Dial: dial}, nil

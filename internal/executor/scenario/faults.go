@@ -52,8 +52,8 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		// A subject that runs in this process and makes its own connections reads the real clock,
 		// which no fault can change.
 		live.OwnClock: inProcess && subject.RealServer,
-		// A lock that uses a lock.Store does not speak the server's protocol itself, so faults in
-		// that protocol would not test the lock.
+		// Some faults act on the server's network protocol. If the lock uses a lock.Store, only the
+		// Store speaks that protocol, so these faults would not test the lock.
 		live.WireProtocol: inProcess && !subject.RealServer,
 		// Only a child process can be paused, and not on every operating system.
 		live.OwnProcess: inProcess || !live.CanStop,
@@ -75,7 +75,7 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
 	case wall && p.SetsWallClock():
-		// To offset the wall clock, it is enough that the program can set that one clock.
+		// An offset or a jump changes only the wall clock, and the program can set that clock.
 		return nil
 	case wall && p.WallClockErr != nil:
 		// The program cannot set its wall clock, but libfaketime may be able to offset that clock

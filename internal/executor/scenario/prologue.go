@@ -35,10 +35,12 @@ type Prologue struct {
 }
 
 const (
-	// prologueLeases is how many ttls the long hold lasts without faults. c0 is then cut off for as
-	// many ttls again. A waiter that polls once per ttl may need two ttls to take over: one until
-	// the lease expires, and one until its next poll. The third ttl shows whether c0 still claims
-	// the lock after the takeover.
+	// prologueLeases is the length, in ttls, of each half of the long hold. The first half has no
+	// faults, and in the second half c0 is cut off.
+	//
+	// The second half needs three ttls. In the first ttl, the lease expires. In the second, a waiter
+	// that polls only once per ttl takes over. The third shows whether c0 still believes that it
+	// holds the lock.
 	prologueLeases = 3
 	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
 	// client time to get the lock.

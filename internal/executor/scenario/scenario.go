@@ -66,7 +66,7 @@ type Scenario struct {
 	// parts per million.
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm"`
 	// Leases, if not empty, gives each client its own values for TTL, RenewEvery, PollEvery and
-	// RequestTimeout. The four fields above are then only upper bounds for these values.
+	// RequestTimeout. The Scenario's fields with those names are then only upper bounds.
 	Leases []LeaseSettings `json:"leases,omitempty"`
 	// Readers makes half of the acquires ask for shared mode. A holder in shared mode reads the
 	// protected resource, but does not write it.
@@ -115,8 +115,8 @@ type Scenario struct {
 	ShrunkFrom *uint64 `json:"shrunk_from_seed,omitempty"`
 }
 
-// The defaults for the fields Duration, Clients and LivenessTTLs of a Scenario. The lease settings
-// take their defaults from lock.Config.
+// The defaults for the fields Duration, Clients and LivenessTTLs of a Scenario. TTL and the other
+// settings of the lock take their defaults from lock.Config.
 const (
 	defaultDuration     = 2 * time.Minute
 	DefaultClients      = 5
@@ -167,8 +167,8 @@ func (s Scenario) WithDefaults() Scenario {
 			// crashes fit more hand-offs and takeovers into each run.
 			s.Workload.HoldMax = Duration(ttl / 2)
 			s.Workload.Die *= 3
-			// The user may run only one seed, so always use shared mode and the lock's data, and
-			// give every client exactly the ttl that was asked for.
+			// The user may run only one seed. So let every run include readers and calls on the lock's
+			// data, and give every client exactly the ttl that was asked for.
 			s.Workload.Shared = 1000
 			s.Workload.Data = 1000
 			s.Workload.Spread = 0

@@ -62,8 +62,8 @@ type FailoverConfig struct {
 const DefaultFailoverTTLs = 24
 
 // minParallel and maxParallel bound the default of FailoverConfig.Parallel. The maximum spreads the
-// default number of samples over at least eight batches. One large batch would not do, because some
-// libraries renew all their locks at once. All samples of a batch are then nearly the same.
+// default number of samples over at least eight batches. One large batch would not do: if a library
+// renews all its locks at once, the samples of a batch are nearly the same.
 const minParallel, maxParallel = 5, DefaultSamples / 8
 
 // Validate checks c without starting a server.
@@ -226,15 +226,15 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	return f, err
 }
 
-// The method parallel returns how many locks a batch can have without overloading the server. The
-// result is at least minParallel and at most limit.
+// The method "parallel" returns how many locks a batch can have without overloading the server. The
+// result is at least minParallel and at most "limit".
 func (s *session) parallel(limit int) (int, error) {
 	cycle, err := s.cycleTime(2 * warmUpCycles)
 	if err != nil {
 		return 0, err
 	}
-	// A cycle is an acquire and a release. Assume that a lock, with its holder and its waiter, costs
-	// the server as much as two cycles in each renewal interval.
+	// A cycle is an acquire and a release. Assume that each lock, with its holder and its waiter,
+	// keeps the server busy for two cycles per renewal interval. Return how many such locks fit.
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 
@@ -248,17 +248,17 @@ func (s *session) canInject(f fault.Effect) error {
 	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
-// measure takes the samples of one cell, and adds them to t. It sets up a batch of locks, makes the
-// holder fail, and repeats until there are enough samples, the time is up, or a lock is not taken
-// over in time. For NoFailure it calls watch instead. The plan in the second argument has the
-// background faults.
+// measure takes the samples of one cell, and adds them to t. "faults" has the background faults.
+// measure sets up a batch of locks and makes the holder fail. It repeats that until there are enough
+// samples, the time is up, or a lock is not taken over in time. For NoFailure it calls watch
+// instead.
 //
-// A background partition recurs, in a period that is PartitionPeriod times as long as the partition.
-// Each batch fails in a different part of that period, so that some failures happen while the waiter
-// is cut off.
+// A background partition recurs. The time from the start of one partition to the start of the next
+// is divided into PartitionPeriod equal parts. The batches fail in these parts in turn, so that some
+// failures happen while the waiter is cut off.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
-	// The waiter gets no partitions yet. The setup of a batch would wait until a partition was over,
-	// so few failures would coincide with one.
+	// The waiter's partitions start later, just before each failure. If they started now, the setup
+	// of a batch would wait them out, and few failures would coincide with one.
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
 	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
@@ -275,7 +275,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	w := f.newWindow(f.c.Samples, f.c.Duration, steady)
 	minBatches := 1
 	if partition > 0 {
-		minBatches = PartitionPeriod // one batch for each part of the period
+		minBatches = PartitionPeriod // one batch for each part; see above
 	}
 	// batches is the number of batches that are expected to be needed for all samples.
 	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
@@ -283,8 +283,8 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		// Make the last batch smaller if fewer samples are missing. With a recurring partition, all
-		// batches keep the same size, so that each part of the period has the same weight.
+		// Shrink the last batch to the number of samples that are still needed. Do not shrink it under
+		// a recurring partition, where each of the PartitionPeriod parts must have the same weight.
 		if partition == 0 {
 			n = min(n, max(f.c.Samples-t.count(), minParallel))
 		}
@@ -299,7 +299,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 			}
 			stop := func() error { return nil }
 			if partition > 0 {
-				// Start the waiter's partitions, at a point in this batch's part of the period.
+				// Start the waiter's partitions, so that the failure falls into this batch's part.
 				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
 				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
 			}
@@ -360,11 +360,10 @@ func (b *batch) kept() []bool {
 
 // takeOver waits until the waiter has taken over the locks after a failure, and adds the time of
 // each failover to t. A lock that is not taken over within b.limit is added as stuck. takeOver then
-// calls the function heal to end the failure. It returns the number of locks that give no sample,
-// because the holder had lost them before the failure.
+// calls "heal" to end the failure.
 //
-// The first argument says which locks the holder still had just before the failure. The second is
-// the time of the failure.
+// "began" is the time of the failure, and "kept" says which locks the holder still had just before
+// it. The other locks give no sample. takeOver returns how many locks were lost that early.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))
@@ -393,9 +392,8 @@ func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t 
 }
 
 // watch measures the cell of NoFailure. It lets a healthy holder keep a batch of locks for the time
-// given in the first argument. It then adds a metric to t: the number of lost locks per hour of
-// holding, with a confidence interval. The second argument is the time limit for one call of a
-// client.
+// "span". It then adds a metric to t: the number of lost locks per hour of holding, with a
+// confidence interval. "limit" is the time limit for one call of a client.
 func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {
@@ -410,8 +408,9 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 		var held time.Duration
 		for i, kept := range b.kept() {
 			until := f.Now()
-			// A lock is lost if the waiter got it, or if the holder no longer claims it. If the run
-			// has been interrupted, the holder cannot be asked, so only the waiter's grant counts.
+			// A lock is lost if the waiter got it, or if the holder says that it no longer has it.
+			// After an interruption of the run the holder cannot be asked, so only the waiter's
+			// grant counts.
 			if b.awaited[i].Granted() || !kept && f.Err() == nil {
 				lost++
 				until = cmp.Or(b.awaited[i].Times().Granted, until)

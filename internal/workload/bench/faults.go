@@ -189,8 +189,8 @@ func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) 
 func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	switch {
 	case f.Duration > 0:
-		// Begin the cycle at a random point of the gap between two partitions. A measurement that lasts
-		// for one period then includes one whole partition.
+		// Start in the gap between two partitions, at a random point. A measurement that lasts for
+		// PartitionPeriod times f.Duration then includes one whole partition.
 		return s.flap(f, f.Duration+s.Random((PartitionPeriod-1)*f.Duration)), nil
 	case f.Effect == fault.ClockOffset && f.Target%2 == 0:
 		f.Amount /= -2
@@ -200,12 +200,12 @@ func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	return s.inject(f, nil)
 }
 
-// flap injects f again and again until stop is called. Each period lasts PartitionPeriod times
-// f.Duration. The fault is active for the first f.Duration of the period, and the rest is a gap.
+// flap injects f again and again until "stop" is called. Each cycle lasts PartitionPeriod times
+// f.Duration. The fault is active for the first f.Duration of the cycle, and the rest is a gap.
 //
-// The argument phase is the part of the first period that counts as already over. For example, with
-// a Duration of 1s, a phase of 0.25s starts the fault at once for the remaining 0.75s, and a phase
-// of 3s starts it after 2s.
+// The argument "phase" says how far into the first cycle flap begins. For example, with a Duration
+// of 1s, a phase of 0.25s starts the fault at once for the remaining 0.75s, and a phase of 3s starts
+// it after 2s.
 func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {
 	length := f.Duration
 	var stopped atomic.Bool

@@ -23,13 +23,15 @@ import (
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
-// leaseEvents returns the events that tell the checker when leases began, were renewed and ended:
+// leaseEvents returns the events that tell the checker when leases began, were renewed and ended. h
+// is the history so far, which tells when each process started and worked. The events are:
 //
 //   - a history.OpRequest for each of the lock's requests that reached the server;
-//   - a history.OpClaim, which records a write of the lock's record, for each release (with TTL 0);
+//   - a history.OpClaim with TTL 0 for each release;
 //   - a history.OpClaim for each other write of the lock's Kubernetes Lease, unless it was refused.
 //
-// h is the history so far. It tells when each process started and worked.
+// An OpClaim says that a replica has taken the lock for the event's TTL, or has left it free. It has
+// nothing to do with the claim of a task.
 func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (events history.Events) {
 	releases := &releaseFinder{
 		history:    h,
@@ -43,13 +45,13 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			continue
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		// q.Lease is the ttl that the request sets. Use it only if a pattern identifies the lock's
-		// requests. Otherwise q may be about any other key, such as an entry of a cache.
+		// q.Lease is the ttl that the request sets. Use it only if the lock's requests can be told
+		// from the others. Otherwise q may be about any key, such as an entry of a cache.
 		if c.KnowsLock() {
 			request.TTL = q.Lease
 		}
-		// Record a request that names the lock even if it is a unit of work, because it may also
-		// renew the lease.
+		// IsLockRequest would be too narrow here: it rejects units of work, which may also renew the
+		// lease. Skip only background requests, such as pings, which maintain a connection.
 		recorded := !q.Background && c.NamesLock(q)
 		if recorded {
 			events = append(events, request)
@@ -61,8 +63,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
-			// In a transaction, a release takes effect only at the commit. Add a request event at
-			// that time, unless the one above already has that time.
+			// In a transaction, a release takes effect only at the commit. Make sure that there is an
+			// OpRequest at the time at which the release took effect.
 			claim.At = int64(q.TookEffect())
 			if !recorded || claim.At != request.At {
 				request.At = claim.At
@@ -70,15 +72,14 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			}
 			events = append(events, claim)
 		case lease != nil && recorded && outcome != wire.Refused:
-			// Every write except a deletion gives the lease a duration. A patch need not state one, in
-			// which case the previous duration still holds.
+			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
+			// q states none, as a patch may, the previous duration still holds.
 			if q.Deletes == nil {
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
 			}
-			// Mark the write as uncertain (history.Info) if it got no reply. Do so too if its
-			// duration is unknown, because the checker reads a successful claim with TTL 0 as a
-			// release.
+			// history.Info marks the write as uncertain. A write with TTL 0 gets that mark too, because
+			// the checker would otherwise take it for a release.
 			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
@@ -137,8 +138,8 @@ type releaseFinder struct {
 }
 
 // isRelease reports whether q has released the lock. A release either deletes the lock's record, or
-// leaves its process with no native lock in f.held. isRelease updates f.held, so it must be called
-// for every request, in the order of the log.
+// gives up the last native lock that f.held lists for its process. isRelease updates f.held, so it
+// must be called for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false
@@ -146,13 +147,14 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if f.updateHolds(q) {
 		return true
 	}
+	// A deletion that is meant as work (see Classifier.Attempts) is no release.
 	if q.Deletes == nil || f.Attempts(q) {
 		return false
 	}
-	// q is a deletion, and not work. It is a release if a standby has asked for the deleted record.
+	// The deletion q is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
-		// If no pattern identifies the lock's requests, IsLockRequest accepts nearly every request
-		// other than work. In that case, also require that the store refused the standby's request.
+		// If the lock's requests cannot be told from the others, IsLockRequest accepts nearly
+		// everything but work. Then require more evidence: the store must have refused "ask".
 		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
 	})
@@ -168,9 +170,8 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	held := f.held[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
-			// List the lock only once, unless it is reentrant (Counted) and the same owner takes it
-			// again. An owner is a connection or a session. An entry of another owner is out of
-			// date, for example because that session has expired.
+			// The new entry replaces earlier entries of the same lock. It is added to them only if the
+			// lock is reentrant (Counted) and has the same owner (a connection or a session).
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
 			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
@@ -253,10 +254,11 @@ func mentions(text, name string) bool {
 }
 
 // renewalInterval returns the longest gap between a client's requests for the lock while the client
-// worked. The time from the last such request to the end of the work is a gap too. The arguments
-// "began" and "last" are the times of its first and last unit of work. h has the events that
-// leaseEvents returned. The result is 0 if the client sent no such request while it worked, and so
-// was not seen to renew its lease.
+// worked. The time from the last such request to the end of the work is a gap too. The result is 0
+// if the client sent no such request while it worked.
+//
+// h has the events that leaseEvents returned. "began" and "last" are the times of the client's first
+// and last unit of work.
 func renewalInterval(h history.Events, client int, began, last int64) history.Duration {
 	// The first interval counts from the request that took the lock. That is the client's last
 	// request before it began to work.
@@ -288,12 +290,12 @@ func first(h history.Events, op history.Op, client int) history.Event {
 	return history.Event{}
 }
 
-// standbyTookLock reports whether the requests of a run show a grant to a standby, and the first
-// such grant came after the fault. If nobody worked after the fault, this tells why: either a
-// standby got the lock and did not work, or no standby got the lock.
+// standbyTookLock looks in the requests of a run for the first grant to a standby. It returns true
+// if there is such a grant and it came after the fault. If nobody worked after the fault, a true
+// result shows that a standby had the lock and still did not work.
 func standbyTookLock(r *executor.Result) bool {
-	// A request that sets a ttl (q.Lease) counts as a grant only if a pattern identifies the lock's
-	// requests. Otherwise the request may be about any other key.
+	// A request that sets a ttl (q.Lease) counts as a grant only if the profile says which requests
+	// are the lock's. Otherwise the request may be about any other key.
 	named := r.Scenario.Probe.Profile.Work.LockRequests != ""
 	ofLeader := map[string]bool{} // the names of the native locks that the leader has taken
 	for _, q := range r.Requests {

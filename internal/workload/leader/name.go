@@ -38,10 +38,10 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		return m
 	}
 	p := *r.Scenario.Probe
-	// Three failures blame the lock as a whole, and not the fault of this probe: StaleHolder,
-	// Overwrite, and Stuck if the application is always stuck. It is always stuck if no standby
-	// took over even after the plain crash with which the profile was measured.
+	// The application is always stuck if no standby took over even after the plain crash with which
+	// the profile was measured.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
+	// These failures do not depend on the fault of this probe, so blame the lock as a whole.
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
 	}
@@ -66,8 +66,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
-			// The user may accept an "orphaned" finding. It must not hide a failure that is blamed
-			// on another kind of fault.
+			// The user may accept an "orphaned" finding in a baseline. So do not list a failure under
+			// that finding if the failure is blamed on another kind of fault.
 			return m.Trigger == orphaned
 		}
 		return m.SameCall(simpler)

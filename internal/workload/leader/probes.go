@@ -29,15 +29,16 @@ const (
 	Standby = "standby"
 )
 
-// classIndex gives the script.Point.Index for a fault that hits a class of requests in the step
-// Leader or Standby. The index is the number in the probe's name: "leader/1/error-reply" hits the
-// lock's requests. A fault that begins between requests has the index 0.
+// classIndex gives the script.Point.Index for a fault that is aimed at a class of requests, in the
+// step Leader or Standby. The index is the number in the probe's name. For example, the 1 in
+// "leader/1/error-reply" stands for the lock's requests. A fault that begins between requests has
+// the index 0.
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
 // Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
 // Standby and replica.Server. They cover every effect that can be injected with a real server.
-// Probes with simpler faults come first. The arguments are the field Work of the application's
-// profile, and the length of the application's lease.
+// Probes with simpler faults come first. "work" comes from the application's profile, and "lease" is
+// the length of the application's lease.
 func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	// These three effects go first, because their findings are the easiest to understand.
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
@@ -47,8 +48,8 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case live.Lacks(nil).Check(f) != nil:
-			// Only the simulator can inject this fault. Lacks(nil) describes a live run that lacks
-			// nothing, not even a proxy or a server that can be restarted.
+			// Only the simulator can inject this fault, so it gets no probe. (Lacks(nil) stands for a
+			// live run with every facility, such as proxies and a server that can be restarted.)
 		case info.OnStore():
 			f.Target = fault.Store
 			probes = append(probes, probesOf(f, replica.Server, history.Traffic{})...)
@@ -98,17 +99,16 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 			add(classIndex[class], fault.Trigger{Class: class, Every: true}, script.Stays)
 		case info.Moments != nil && class != fault.AllRequests:
 			// An effect on the whole replica, such as a crash, begins when the server has applied the
-			// next request of the class. AllRequests would add nothing, because the very next request
-			// belongs to LockRequests or WorkRequests, and so is probed already.
+			// next request of the class. AllRequests is left out here: its next request is also the
+			// next of LockRequests or of WorkRequests, and so has a probe already.
 			add(classIndex[class], fault.Trigger{Class: class, Moment: fault.Applied, Nth: 1}, script.Stays)
 		}
 	}
 	return probes
 }
 
-// StartProbes returns the probes of the step Starting. The first argument has a trigger for each of
-// the lock's requests that a replica sends when it starts. The second says whether the application
-// is a job.
+// StartProbes returns the probes of the step Starting. "requests" has a trigger for each of the
+// lock's requests that a replica sends when it starts. "job" says whether the application is a job.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}

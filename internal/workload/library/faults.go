@@ -72,8 +72,8 @@ func (p *player) endFault(f *injection) {
 		p.crashed = true
 		p.cold = true
 	}
-	// Ask the holders at once whether their leases are valid. If a lease has ended during the fault,
-	// the library may wrongly call it valid for only a moment, which a later query would miss.
+	// Ask the holders at once whether their leases are valid. A faulty library may report a lease as
+	// valid although it ended during the fault. That mistake may last for only a moment.
 	p.nextQuery = 0
 	p.queryLeases()
 }

@@ -16,9 +16,10 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// playSequence plays a generated script. After the calls of s, it ends all acquires that are still
-// open, and the lock must become free. Then the victim and the contender must each be able to take
-// and keep the lock again. A role that never acquires in s is left out of that test.
+// playSequence plays a generated script. After the calls of s, it lets each remaining waiter have
+// its turn and releases every lease, so the lock must become free. Then the victim and the contender
+// must each be able to take and keep the lock again. A role that never acquires in s is left out of
+// that last test.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
 	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
@@ -44,10 +45,10 @@ func (p *player) playSequence(s script.Sequence) {
 // makeCalls makes the calls of s. After each call, a waiter gets the lock if the lock is free, and
 // the observer challenges all leases.
 //
-// If the given step is not zero, the last call of s is made as that step, with the probe's faults
+// If the step "last" is not zero, the last call of s is made as that step, with the probe's faults
 // armed.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
-	// mayExpire reports whether the probe itself has given a lease a reason to expire.
+	// mayExpire is true once a lease has a planned reason to expire: a fault, or script.VerbPass.
 	mayExpire := p.probe.HasFault()
 	for i, c := range s {
 		call := func() {
@@ -73,8 +74,8 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			return
 		}
 		mayExpire = mayExpire || c.Verb() == script.VerbPass
-		// If only a stall of the host made the lease expire, the sequence has not been tested, and
-		// the probe must not count as passed.
+		// Skip the probe if a lease may have expired for no planned reason, and the host has stalled.
+		// The calls then did not test what they were meant to, so the probe must not count as passed.
 		if !mayExpire && p.outlived(p.holders[c.Holder]) && p.starved() {
 			p.skip(tooSlow)
 		}
@@ -98,10 +99,8 @@ func (p *player) makeCall(c script.Call) {
 		p.letWaitersErr()
 	case script.VerbRenew:
 		// Let a fixed lease age first, because a renewal directly after the grant could not show that
-		// it extends the lease.
-		//
-		// Do not wait if whileBusy has delayed a request. That request would have to be held back for
-		// the whole wait.
+		// it extends the lease. Do not wait after whileBusy, which keeps a request delayed during the
+		// call and would have to prolong that delay.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}
@@ -182,14 +181,14 @@ func (p *player) awaitNext() {
 // client still holds. It returns as soon as no client is waiting.
 func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
-// releaseOrRepeat ends the acquires of the set. If an earlier release has failed, it repeats that
-// release. If a lease is stale, it also tests that the late release does not free the lock of the
-// next holder.
+// releaseOrRepeat ends the acquires of the set.
 func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
+	// If an earlier release has failed, repeat it.
 	if slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return status(a).Unreleased }) {
 		p.begin(history.OpRepeat, set...)
 		p.finish(set...)
 	}
+	// Test that the late release of a stale lease does not free the lock of the next holder.
 	if some(p.stale, set) {
 		p.step(script.StepLateRelease, func() {
 			p.release(set...)
@@ -203,8 +202,8 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 // renewed.
 func (p *player) pass() {
 	p.sleep(instant)
-	// A fixed lease expires meanwhile. A waiter takes the lock over; if nobody waits, the observer
-	// does. The time of that grant shows when the lease ended.
+	// Wait until a fixed lease has expired and another client has taken the lock over. That client is
+	// a waiter or, if nobody waits, the observer. The time of its grant shows when the lease ended.
 	if p.fixed() {
 		waiters := where(p.ofRoles, waiting)
 		p.awaitTakeover(waiters...)

@@ -47,9 +47,9 @@ func Amount(info faulttable.Info, lease time.Duration) int64 {
 	case info.Span == faulttable.Instant:
 		return int64(timing.LeaderClockShift(lease))
 	}
-	// What remains is a clock offset that ends with the fault. Set the clock behind, not ahead. A
-	// clock that was ahead would jump back when the fault ends. An application that schedules its
-	// work by that clock would then sleep for longer than the probe lasts.
+	// The only effect left is a clock offset, which is undone when the fault ends. Set the clock
+	// behind, because a clock that was ahead would jump back at that moment. An application that
+	// schedules its work by the clock would then sleep for longer than the probe lasts.
 	return -int64(timing.LeaderClockShift(lease))
 }
 

@@ -17,8 +17,8 @@ import (
 // Kubernetes is the name of the Kubernetes backend.
 const Kubernetes = "kubernetes"
 
-// A value of type store says how applications usually find one kind of server. Its variables and
-// settings have the form NAME=VALUE, and the values may contain placeholders such as {address}.
+// The type "store" says how applications usually find one kind of server. Its variables and settings
+// have the form NAME=VALUE, and the values may contain placeholders such as {address}.
 type store struct {
 	// url is the template for the placeholder {url}.
 	url string
@@ -127,8 +127,8 @@ func storeOf(backendName string) store {
 }
 
 // closedAddress is an address at which nothing listens. Applications get it for every store other
-// than the one under test. Port 1 belongs to an obsolete protocol. A port that merely happens to be
-// free would not do, because it might be given to the server of another probe.
+// than the one under test. Port 1 stays closed, because it is reserved for an obsolete protocol. A
+// port that merely happens to be free might later be given to the server of another probe.
 const (
 	closedHost, closedPort = "127.0.0.1", "1"
 	closedAddress          = closedHost + ":" + closedPort

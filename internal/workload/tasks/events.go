@@ -58,8 +58,8 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or
 // --done. It returns the task's ID, or "" if nothing matched.
 //
-// The texts are either one line of output, or a request without and with its reply. The argument
-// "at" is the time of the event, or 0 for the current time.
+// For a line of output, "texts" has just that line. For a request, it has the request alone, and the
+// request followed by its reply. "at" is the time of the event, or 0 for the current time.
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	begun := g.taskID(g.tasks.begins, texts...)
 	done := g.taskID(g.tasks.done, texts...)
@@ -83,8 +83,8 @@ func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record
 	return history.OpOutput, g.noteTask(r, 0, line) == ""
 }
 
-// noteRequest records the task that q begins or ends, if any. It returns false to make package
-// replica pass q again later.
+// noteRequest records the task that q begins or ends, if any. It returns false if it is too early to
+// tell. Package replica then calls it with q again later.
 func (g *group) noteRequest(q wire.Request) bool {
 	// The transaction of q has not committed yet. Wait for the commit, because the task log could not
 	// take the event back after a rollback.
@@ -103,7 +103,7 @@ func (g *group) noteTaskRequest(q wire.Request) {
 	at := q.Sent
 	if g.requests.MatchesReply(q) {
 		// The task came with the reply. A blocking request such as BLPOP may have been sent long
-		// before the task existed, so date the event from now.
+		// before the task existed, so give the event the current time.
 		at = g.Now()
 	}
 	// The proxy's log shortens long values, and marks the cut with "..". A shortened ID is a set-up

@@ -55,9 +55,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
 	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
-		// The symptom is a limitation, and a broken server is not the cause. So the user's
-		// --delivery allows it, as at-least-once allows a task to run twice. Give it the same
-		// mechanism for all faults.
+		// The symptom is a limitation that the user's --delivery allows. For example, at-least-once
+		// allows a task to run twice. Which fault caused the symptom then does not matter.
 		m.Trigger = workload.AnyFault
 	}
 	return m

@@ -31,9 +31,9 @@ func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(li
 // normal length of the wait. With this bound, a probe ends even on a badly overloaded host.
 func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 
-// MinStretch is the least time that remains of a wait after it has been extended for stalls. Each
-// extension measures the stalls again, which is too slow to do often. Also, a stall that is still
-// going on has not been counted yet.
+// MinStretch is the least time that remains of a wait after it has been extended for stalls.
+// Whenever a wait runs out, the stalls are measured again, which is slow. The minimum keeps that
+// from happening often.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
 // ---- All probes: the length and size of faults ----
@@ -46,9 +46,9 @@ func BriefFault(lease time.Duration) time.Duration { return lease / 8 }
 // It is more than a whole lease, so that even a lease that has just been renewed is affected.
 func StoreShift(period time.Duration) time.Duration { return 2 * period }
 
-// LibraryClockShift is how far the clock of a library's client is set wrong. It exceeds any wait of
-// a script. It also exceeds the margin that a library allows for clock skew, if that margin is
-// proportional to the lease.
+// LibraryClockShift is how far the clock of a library's client is set wrong. The shift is longer
+// than any wait of a script. It is also meant to exceed the margin for clock skew that a library may
+// add in proportion to its lease.
 func LibraryClockShift(period time.Duration) time.Duration { return 60 * period }
 
 // LeaderClockShift is like LibraryClockShift, for a replica of an application with a leader.
@@ -98,8 +98,8 @@ func Burst(period time.Duration) time.Duration { return 3 * period }
 // such a lock, so the burst needs the time for thousands of grants.
 func BlindBurst(period time.Duration) time.Duration { return 20 * period }
 
-// BurstStall is a threshold for the time in which the host stalled during a burst. If the stalls
-// took that long, they explain why the burst had few grants.
+// BurstStall is a threshold for the total length of the host's stalls during a burst. Stalls above
+// the threshold explain why a burst had few grants. The argument is the length of the burst.
 func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 
 // ---- Libraries: short waits, which leave most of a lease for the next calls ----
@@ -108,14 +108,15 @@ func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 // waiter that does not poll.
 func BriefWait(lease time.Duration) time.Duration { return lease / 6 }
 
-// FixedSettle limits the wait for the victim to react to the start or the end of a fault, if its
-// lease is fixed. Other leases use BriefWait, which is then extended if the host stalls. A fixed
-// lease could expire during an extension, so it gets a longer wait that is never extended.
+// FixedSettle limits the wait for the victim to react to the start or the end of a fault, if the
+// victim's lease is fixed. The wait is not extended when the host stalls, because the lease could
+// expire meanwhile. To make up for that, FixedSettle is longer than BriefWait, which is the limit
+// for other leases.
 func FixedSettle(lease time.Duration) time.Duration { return lease / 3 }
 
 // Overtake limits the wait for a call to return while an earlier request of the same client is
-// delayed. In a client with one connection, the call cannot return during the delay. The wait may
-// be repeated once, so the limit is short enough for the client's lease to survive two such waits.
+// delayed. A limit is needed because, in a client with one connection, the call cannot return during
+// the delay. A probe may wait twice, and the client's lease must outlast both waits.
 func Overtake(lease time.Duration) time.Duration { return lease / 8 }
 
 // Cancel limits the wait for a canceled call to return, while a fault holds back its request or
@@ -130,17 +131,16 @@ func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 
 // ---- Libraries: the age of a lease ----
 
 // RetryAge is how long after a fault the victim tries the lock again. The call that the fault hit
-// may have left a record in the store, which is RetryAge old by then. If the try takes that record
-// for its own without renewing it, the new lease ends early by RetryAge. That is enough for the
-// checker to notice.
+// may have left a record in the store. A faulty library adopts that old record without renewing it.
+// The new lease then ends RetryAge too early, which is enough for the checker to notice.
 func RetryAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // RenewalAge is how long a fixed lease is held before it is renewed manually. A renewal directly
 // after the grant would hardly move the expiry, and so could not show that it extends the lease.
 func RenewalAge(lease time.Duration) time.Duration { return lease / 2 }
 
-// MaxRivalAge is the age at which the contender gives up a fixed lease. An older lease might expire
-// during the victim's next calls, which need the contender to hold the lock.
+// MaxRivalAge is the age at which the contender (the victim's rival) gives up a fixed lease. An
+// older lease might expire in the middle of the victim's next calls.
 func MaxRivalAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // MinRivalValidity is how much of its lease the contender must have left if a fault has delayed its
@@ -192,9 +192,9 @@ func NextRenewals(renewEvery time.Duration) time.Duration { return 2 * renewEver
 
 // ---- Applications: waiting for replicas ----
 
-// FirstStart is how long a replica may need to start. It applies until the application has been
-// measured. Some applications wait for a lease or more before they first work. The caller also
-// applies a fixed minimum, so FirstStart matters only if the lease is long.
+// FirstStart is how long a replica may need to start, as long as the application has not been
+// measured. It is generous, because some applications wait for a ttl or more before they first work.
+// It matters only for a long lease: the wait is never less than replica.FirstStartLimit.
 func FirstStart(lease time.Duration) time.Duration { return 10 * lease }
 
 // Start is how long a replica may need from its start to its first request or work. It is twice the
@@ -209,8 +209,8 @@ func Attempt(lease time.Duration) time.Duration { return lease / 4 }
 // the lock. A fault that began earlier would test a starting replica, and not a standby.
 func RestOfAttempt(lease time.Duration) time.Duration { return lease / 3 }
 
-// AfterRenewal is how long after a renewal a fault begins. The renewal is complete by then, and the
-// leader has nearly a whole interval between renewals to go before it can notice the fault.
+// AfterRenewal is how long after a renewal a fault begins. The renewal is complete by then. The next
+// renewal, at which the leader can notice the fault, is still nearly a whole interval away.
 func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 10 }
 
 // SuccessorWork is how long a fault goes on after another replica has begun to work, so that an
@@ -224,13 +224,14 @@ func NextTasks(every time.Duration) time.Duration { return 2 * every }
 
 // ---- Applications: telling a leader from replicas that take turns ----
 
-// LeaderGap is a threshold for the time between two units of work. A leader works several times in
-// a ttl. So if the gaps are this long or longer, the replicas may be taking turns without a leader.
+// LeaderGap is a threshold for the time between two units of work. A leader works several times in a
+// ttl, so its gaps are shorter. Gaps of LeaderGap or more may mean that the replicas take turns and
+// have no leader.
 func LeaderGap(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// SkipOverMean returns how long a gap in a replica's work must be to show that the replica skipped
-// a unit of work. The argument is the mean gap. A skipped unit doubles the gap, and the threshold
-// is lower because the units are not evenly spaced.
+// SkipOverMean returns how long a gap in a replica's work must be to show that the replica skipped a
+// unit of work. The argument is the mean gap. With evenly spaced units, a skipped unit would double
+// the gap. The spacing varies, so the threshold is less than twice the mean.
 func SkipOverMean(mean time.Duration) time.Duration { return mean * 4 / 3 }
 
 // SkipOverLongest is like SkipOverMean, given the longest gap in a run without faults.
@@ -247,14 +248,14 @@ func SlowTakeover(ttl time.Duration) time.Duration { return ttl * 5 / 4 }
 func SlowHandOff(ttl time.Duration) time.Duration { return ttl / 8 }
 
 // OutlastsCrash is how long a crashed holder's lock must stay taken to show that the lock ends by
-// expiry, and not with the holder's connection. It is less than the ttl, because the measured time
-// may be shorter than the real lease.
+// expiry, and not with the holder's connection. It is less than the ttl, because a lease may appear
+// shorter in a measurement than it really is.
 func OutlastsCrash(ttl time.Duration) time.Duration { return ttl * 3 / 4 }
 
 // MinMeasuredLease is the shortest plausible result of measuring a lease, given the time of a
-// takeover. The measured lease ends with the observer's last refused try of a crashed holder's
-// lock. A result below MinMeasuredLease means that the tries waited for the lock instead of being
-// refused.
+// takeover. A lease is measured by crashing its holder, and timing the observer's last refused try.
+// A result below MinMeasuredLease suggests that the library's tries wait for the lock, and so are
+// not refused.
 func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 4 }
 
 // SameCall is the gap up to which two requests count as parts of one renewal or poll. Two separate

@@ -99,7 +99,7 @@ func waiterGranted(p *timeline.Pass) {
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
 	// A fault, or a grant to another client, restarts the count of the waiting time. So measure the
-	// wait just before each of those, as well as at its end.
+	// wait just before each fault and each such grant, as well as at the end of the demand.
 	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
@@ -120,8 +120,9 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 	return false
 }
 
-// passedAt returns the times at which other acquires passed the demand d: the start of each
-// successful acquire that began when d had already lasted for longer than the liveness timeout.
+// passedAt returns the times at which other acquires overtook the demand d. Each time is the start
+// of a successful acquire. An acquire counts only if d had by then lasted for longer than the
+// liveness timeout.
 //
 // The wait of d must be measured at those times. freeSince looks back only as far as the last hold,
 // so a later measurement would miss the time in which the lock was free before that hold.
@@ -174,8 +175,8 @@ func workResumes(p *timeline.Pass) {
 	if !p.HasReplicas() {
 		return
 	}
-	// The variable last is the start of the current idle time. The first idle time starts with the
-	// first event, because no replica runs during the set-up before it.
+	// "last" is the start of the current idle time. The first idle time starts with the first event,
+	// because no replica runs before that event.
 	last := time.Duration(0)
 	if len(p.Index.Events) > 0 {
 		last = p.Index.Events[0].Time()
@@ -184,8 +185,8 @@ func workResumes(p *timeline.Pass) {
 	// there is such an event, it is 0, or -1 if the history is empty.
 	lastWork := min(0, len(p.Index.Events)-1)
 
-	// check checks the idle time that ends at the given time. The idle time counts from zero again at
-	// the end of each fault.
+	// The function "check" judges the idle time from "last" to "next". The idle time counts from zero
+	// again at the end of each fault.
 	check := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
@@ -228,9 +229,9 @@ func releaseFrees(p *timeline.Pass) {
 			continue
 		}
 		released, since := releasedSince(p, k.Lock, k.From)
-		// Skip the try unless the lock had been released, and no request can have failed around the
-		// release. Also excuse the try if another client has asked for the lock since. That client
-		// may have the lock, or be ahead in the queue of a fair lock.
+		// Judge the try only after a clean release, around which no request can have failed. The try
+		// is exempt if another client has asked for the lock since, because that client may have the
+		// lock, or be ahead in the queue of a fair lock.
 		if released != cleanly || p.Exempts(contested(p, k, since), index.ExemptMayBeHeld) {
 			continue
 		}

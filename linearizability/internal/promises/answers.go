@@ -22,8 +22,8 @@ import (
 //	hold     |==================|
 //	answer        not valid         valid        both are wrong
 //
-// The recorded end of a hold is when the holder was notified, which may be up to NoticeSlack after
-// the lease ended. So "not valid" is accepted that much before the recorded end.
+// The history ends a hold when the holder is notified, which may be up to NoticeSlack after the
+// lease really ended. So "not valid" is also accepted in the last NoticeSlack of a hold.
 //
 // With the promise Exact, the remaining time that a valid lease reports is checked too.
 func (x *checker) validAnswers(p *history.Params) verdict.Property {
@@ -55,9 +55,8 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 }
 
 // wrongAnswer records a violation for event i, which is a wrong answer to a query of a lease's
-// validity. The cause is the event that contradicts the answer, or -1. The size is the time by
-// which the answer is wrong. The format and its arguments complete the sentence "the lease said
-// that it is ...".
+// validity. "cause" is the event that contradicts the answer, or -1. "size" is the time by which the
+// answer is wrong. "format" and "args" complete the sentence "the lease said that it is ...".
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
 	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
@@ -173,8 +172,8 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			// The call only returned an error, which a fault may have caused.
 			x.tally.Count(index.ExemptDisturbed)
 		case ret.Requests == 0:
-			// The call only returned an error, and has no count of its requests. So a slow server
-			// may have caused the error; see checker.measured.
+			// The call only returned an error, which a slow server may have caused. The executor leaves
+			// out the count of a call's requests if the server was slow; see checker.measured.
 			x.tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
@@ -194,13 +193,13 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 //   - If an acquire reached its limit while another client held the lock all the time, it must
 //     report the lock as held.
 //
-// wrong describes the mistake, and is "" if there is none. proof is the event of the grant that
-// contradicts the answer, or -1.
+// The result "wrong" describes the mistake, and is "" if there is none. "proof" is the event of the
+// grant that contradicts the answer, or -1.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// A report that the lock is held normally counts only if the acquire has definitely failed. If
-	// some client was disturbed during the call, the report also counts with an unknown outcome.
+	// Decide whether k has reported the lock as held. Normally the acquire must also have failed
+	// definitely. An unknown outcome is accepted only if some client was disturbed during the call.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire must have seen the holder if it sent requests, was not very short, and was
 	// undisturbed.
@@ -212,8 +211,8 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 	case !limited || reported || !sawHolder:
 		return "", -1
 	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
-		// On a slow network, the acquire may have had no time to undo its writes. It then cannot
-		// report a definite failure.
+		// An acquire can report a definite failure only after it has undone its writes to the store.
+		// On a slow network, it may have had no time for that.
 		return "", -1
 	}
 	l := x.ByName[k.Lock]
@@ -227,9 +226,9 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 }
 
 // heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
-// none. The caller passes the number of grants that had returned when the acquire or inspect under
-// test began. Only the last four of those grants are examined. Overlooking an older grant may hide
-// a violation, but cannot invent one.
+// none. "known" is the number of grants of l that had returned when the call under test began. Only
+// the last four of those grants are examined. Overlooking an older grant may hide a violation, but
+// cannot invent one.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
 	for _, g := range l.Grants[max(0, known-4):known] {
 		if g.LastHold().From < from && g.LastHold().To > to && to < g.Expiry {
@@ -240,8 +239,8 @@ func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duratio
 }
 
 // checkHolder checks what k reported about the holder. k is an inspect, or an acquire that has
-// definitely failed. wrong describes the mistake, and is "" if there is none. proof is the event of
-// the grant that contradicts the answer, or -1.
+// definitely failed. The result "wrong" describes the mistake, and is "" if there is none. "proof"
+// is the event of the grant that contradicts the answer, or -1.
 func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	refused := k.Op == history.OpAcquire
@@ -286,9 +285,9 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	return "", -1
 }
 
-// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. The
-// caller passes the number of grants of l that had returned when that call began. The results are
-// as for checkHolder.
+// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. "known"
+// is the number of grants of l that had returned when that call began. The results are as for
+// checkHolder.
 func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
 	// The token must not be less than that of the last grant before the call.
 	if known > 0 {
@@ -304,13 +303,12 @@ func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event)
 	if ret.Token == 0 {
 		return fmt.Sprintf("reported that c%d holds it, but no token", *ret.Holder), -1
 	}
-	// Look for the owner of the token among the grants around the time of the call. It is not a
-	// violation if no grant has the token, because a client may have taken the lock without
-	// learning of it, and the history then has no grant with that token. The owner must be an
-	// exclusive grant of the same epoch as the answer, because tampering may reset the tokens; see
-	// index.Lock.Epoch.
+	// Look for the owner of the token among the grants around the time of the call. Finding none is
+	// no violation: a client may have taken the lock without learning of it, which leaves no grant in
+	// the history.
 	for _, g := range l.Grants[max(0, known-4):min(len(l.Grants), known+16)] {
 		owns := g.Token == ret.Token && g.Mode == history.Exclusive
+		// Tampering may reset the tokens, so only a grant of the answer's epoch counts.
 		if owns && g.Client != *ret.Holder && l.InEpoch(g, l.Epoch(ret.Time())) {
 			return fmt.Sprintf("reported that c%d holds it with token %d, which belongs to c%d (grant %d)",
 				*ret.Holder, ret.Token, g.Client, g.ID), g.Acquire.Ended

@@ -59,7 +59,8 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 	}
 	// Find when the holder was notified, or else when it stopped needing a notice.
 	notified := min(g.Lost, g.GivenUp(), g.Closed, x.End)
-	// If the notice became needless before it was due, the case has tested nothing and is exempt.
+	// "early" is what to tally if the case ends before the notice is due. If it ends without a
+	// notice, as by a release, it has tested nothing and is exempt.
 	early := index.ExemptCutShort
 	if notified == g.Lost {
 		early = index.NotExempt
@@ -110,8 +111,8 @@ func (x *checker) leaseKept(p *history.Params) verdict.Property {
 }
 
 // checkLosses records a violation each time that g was reported lost too early, unless the report
-// has an exemption. The argument valid is how long the lease must last after its last extension.
-// checkLosses returns the last exemption that it found, or NotExempt.
+// has an exemption. "valid" is how long the lease must last after its last extension. checkLosses
+// returns the last exemption that it found, or NotExempt.
 func (x *checker) checkLosses(g *index.Grant, valid time.Duration, p *history.Promises) (excuse index.Exemption) {
 	for _, l := range g.Losses {
 		e := &x.Events[l.Event]
@@ -155,7 +156,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	// A conflicting grant may have replaced g, if its acquire returned since the last extension of
 	// g.
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
-		// A grant with a lower token whose acquire also returned earlier certainly came before g.
+		// The other grant cannot have replaced g if it certainly came first. It did if it has a lower
+		// token, and its acquire also returned earlier.
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
 		earlier := lower && other.Acquire.To < g.Acquire.To
 		if other != g && !earlier && g.Mode.Excludes(other.Mode) {

@@ -27,9 +27,9 @@ func (x *checker) renewalOff(p *history.Params) verdict.Property {
 		}
 	}
 	if checked == 0 || checked == len(x.Grants) {
-		// The check needs grants with and without AutoRenew. If no grant has it, whatever recorded
-		// the history may never set that field. Every automatic renewal would then look like a
-		// violation.
+		// The check needs grants with and without AutoRenew. If no grant has AutoRenew, the history
+		// may come from a recorder that does not set that field at all. Every automatic renewal would
+		// then look like a violation.
 		x.tally[index.ExemptNotMeasured] = checked
 		return notApplicable("needs leases both with and without automatic renewal")
 	}
@@ -66,7 +66,7 @@ func (x *checker) renewalInterval(p *history.Params) verdict.Property {
 			continue
 		}
 		held = true
-		// The variable idle is the time since which no renewal has been in flight.
+		// "idle" is the time since which no renewal has been in flight.
 		idle := h.From
 		for _, k := range h.Grant.CallsOf(history.OpRenew) {
 			x.checkGap(h, idle, k.Began, p.Promises.RenewEvery)
@@ -125,10 +125,10 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
 				continue // the lock does not renew this lease, or the hold was too short to need it
 			}
-			// A hold that outlasted one ttl is a case even if it was not lost.
+			// The hold is a case: it was lost, or it outlasted one ttl. Look at its last ttl.
 			from := to - (p.TTL + p.MaxDrift())
-			// The set busy has an interval for each acquire or grant of the lock. One of them
-			// belongs to g, so a second one in the last ttl means that the lock was contended.
+			// "busy" has an interval for each acquire or grant of the lock. One of them belongs to g,
+			// so a second one in the last ttl means that the lock was contended.
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
 				x.unrenewed(p, g, index.Span{From: from, To: to})
@@ -173,8 +173,9 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 	return index.NotExempt
 }
 
-// outageSpan treats all of the client's outages in the given period as one, and returns its length.
-// The result "cut" reports whether there was any outage. If not, the length has no meaning.
+// outageSpan returns the time from the start of the client's first outage to the end of its last,
+// inside the interval "within". The result "cut" reports whether there was any outage. If not,
+// "span" has no meaning.
 //
 //	|<----------- within ---------->|
 //	|-----[outage]--[outage]--------|

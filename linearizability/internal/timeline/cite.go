@@ -71,8 +71,8 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	return append(events, renewal, renewed)
 }
 
-// interference returns the events of the calls on a lock that may have caused a symptom. The
-// argument until is the time of the symptom. The result has up to two things for each client:
+// interference returns the events of the calls on a lock that may have caused a symptom. "until" is
+// the time of the symptom. The result has up to two things for each client:
 //
 //   - The client's last call that failed or was canceled, with the main events of that call's grant
 //     (see lifeOf), because such a call may have left something behind in the store.

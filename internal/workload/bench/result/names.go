@@ -17,8 +17,8 @@ const (
 
 // Values of Metric.Name in an Acquire, Failover or Peers result.
 const (
-	// MedianName is the median of the cell's distribution. The measurement is also split into
-	// consecutive parts, and Metric.Samples has the median of each part.
+	// MedianName is the median of the cell's distribution. To show how steady that median is, the
+	// measured times are split into consecutive groups. Metric.Samples has each group's median.
 	MedianName = "p50"
 	// RequestsName is the number of requests that one uncontended acquire sends to the server.
 	RequestsName = "requests"
