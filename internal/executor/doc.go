@@ -19,8 +19,7 @@
 //     its own, which faults may make wrong. All times in this package are true times, unless a
 //     comment says otherwise.
 //   - A program is a subject that runs in a process of its own and is called through an adapter.
-//     The executor knows about a program's leases only what the program has reported in its
-//     messages.
+//     All that the executor knows about a program's leases comes from the program's messages.
 //   - An application is a subject that is an unmodified executable with a lock inside it. Its
 //     clients are called replicas. The replica that holds the lock is the leader, and a replica
 //     that waits for the lock is a standby.
@@ -40,7 +39,7 @@
 //
 //	random   random runs
 //	library  one probe of a lock library
-//	replica  one probe of an application, whose script is in package leader or package tasks
+//	replica  one probe of an application; packages leader and tasks supply the scripts
 //	bench    benchmarks
 //
 // Simulating a scenario again gives exactly the same run. On a real server, the same scenario may

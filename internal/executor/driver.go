@@ -29,7 +29,8 @@ import (
 // A Driver is safe for concurrent use by the goroutines that its Go method starts. All its times
 // are true times, which no clock fault affects.
 type Driver struct {
-	// The embedded stage has the world and the clients. A later run may reuse the stage.
+	// The embedded "stage" is the world together with its running clients. A later run may reuse
+	// the stage.
 	*stage
 	subject  subjects.Subject
 	scenario scenario.Scenario
@@ -41,12 +42,12 @@ type Driver struct {
 	// counter.
 	names *atomic.Int64
 
-	// This mutex guards the fields below.
+	// The mutex "faults" guards the fields below.
 	faults sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	// healed is the time by which the faults of the scenario's plan are over. It is 0 until
-	// PlayPlan has run.
+	// "healed" is the time by which the faults of the scenario's plan are over. The method PlayPlan
+	// sets it. Until then it is 0.
 	healed time.Duration
 }
 
@@ -116,9 +117,8 @@ func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
 			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
-			// If stalls have extended the countdown, leave at least timing.MinStretch. With less,
-			// the countdown would soon run out again, and each time it does, the slow method
-			// Stalled is called.
+			// If stalls have extended the countdown, leave at least timing.MinStretch. Stalled is
+			// slow, and a series of tiny extensions would call it again and again.
 			if deadline > now {
 				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
@@ -161,9 +161,9 @@ func (d *Driver) TracesFiles() bool {
 	return ok && l.TracesFiles()
 }
 
-// SendsRequests reports whether the lock has requests that the generator can see. That is so if
-// HasServer is true, or if a system call on a file has been logged. A lock that uses a semaphore of
-// the kernel, for example, has no such requests.
+// SendsRequests reports whether the generator can see any requests of the lock. It is true if
+// HasServer is true, or if a system call on a file has been logged. It is false, for example, for a
+// lock that uses a semaphore of the kernel.
 func (d *Driver) SendsRequests() bool {
 	return d.HasServer() || d.TracesFiles() && d.world.Requests().Last() > 0
 }
@@ -179,13 +179,12 @@ func (d *Driver) Log(since time.Duration) []wire.Request {
 
 // Requests returns the requests that one client has sent since the given time. It leaves out
 // requests that only maintain a connection, and requests that wait for a record to change.
-//
-// If the protocol is encrypted or unknown, the log has an entry for each write to the connection.
-// Such an entry counts as a request only if it got a reply, because a write without a reply may be
-// just a part of a request.
 func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(d.Log(since), func(r wire.Request) bool {
 		idle := r.Background || r.Op == "Wait"
+		// If the protocol is encrypted or unknown (r.Opaque), the log has an entry for each write
+		// to the connection. A write without a reply may be only a part of a request, so leave that
+		// write out.
 		partial := r.Opaque && r.Reply == ""
 		return r.Client != client || idle || partial
 	})
@@ -200,9 +199,9 @@ func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend
 // Baseline lets a benchmark compare a lock with a bare write to the store, which no lock can beat.
 // It opens a connection through the proxy of client 0, and creates a new record.
 //
-// The first result makes one conditional write to that record each time it is called, without any
-// lock library. The second result closes the connection, and the caller must call it. If the
-// backend offers no such write, the error wraps errors.ErrUnsupported.
+// Each call of "write" makes one conditional write (a compare-and-swap) to that record, without any
+// lock library. The caller must call hangUp to close the connection. If the backend offers no
+// conditional write, the error wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {

@@ -21,8 +21,8 @@ import (
 // A Lab plays runs. Starting a server or a client process is slow, so a Lab keeps the server open
 // between runs, and can keep clients for reuse as well.
 //
-// If runs are played concurrently or reuse each other's clients, they must have the same subject,
-// and the same scenario apart from Scenario.Probe.
+// Runs that are played concurrently, or that reuse each other's clients, must have the same
+// subject. Their scenarios may differ only in Scenario.Probe.
 //
 // The caller must call Close when it has no more runs to play.
 type Lab struct {
@@ -37,19 +37,20 @@ type Lab struct {
 	names atomic.Int64
 	// memory is the result of Memory, in bytes.
 	memory atomic.Uint64
-	// Every live run holds this mutex while it uses the server. A run whose fault hits the server
-	// holds the mutex exclusively, because that fault would disturb every other run. All other runs
-	// hold it for reading.
+	// Every live run holds the mutex "using" while it uses the server. Most runs hold it for
+	// reading. A run whose fault hits the server holds it exclusively, because that fault would
+	// disturb every other run.
 	using sync.RWMutex
 
-	// A run holds this mutex while it checks which server is open, and opens another if necessary.
+	// A run holds the mutex "opening" while it checks which server is open, and opens another if
+	// necessary.
 	opening sync.Mutex
 	// server is the open server, or nil.
 	server *world.Server
 	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// This semaphore limits how many runs start their clients at the same time, because starting a
-	// process takes much CPU time.
+	// "starts" is a semaphore that limits how many runs start their clients at the same time,
+	// because starting a process takes much CPU time.
 	starts chan struct{}
 
 	// mu guards idle.
@@ -82,8 +83,8 @@ type RunSpec struct {
 	// Placement says whether the clients may be reused or share processes. The simulator ignores
 	// it.
 	Placement Placement
-	// Log selects what the log of requests contains, for a subject that uses a lock.Store: the calls
-	// of the Store, its network traffic, or nothing.
+	// Log matters only for a subject that uses a lock.Store. It selects what is logged as the
+	// subject's requests: the calls of the Store, the network traffic, or nothing.
 	Log world.Log
 	// Skewed lists the clients whose wall clock the generator may set to a wrong time. The world
 	// must know these clients in advance, because a program's clock can be changed only if the
@@ -99,8 +100,9 @@ type RunSpec struct {
 	// fault, but prepares for it. For example, a victim that will be paused must not share its
 	// process, and a run that stops the server must not share the server.
 	Fault fault.Fault
-	// KeepsVictim lets the run take over the victim, client 0, from an earlier run that also set this
-	// field. Such a run must not inject a fault into the victim. Every other run gets a new victim.
+	// KeepsVictim lets the run reuse the victim, client 0, of an earlier run that also set this
+	// field. Without it, the run gets a new victim. A run that sets KeepsVictim must not inject a
+	// fault into the victim.
 	KeepsVictim bool
 	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
@@ -222,9 +224,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop, because one of its calls of the lock hangs. Do not report the hang
-			// again. Unless Cold is set, the generator waits for its calls, and so has seen the hang
-			// already.
+			// A client could not stop, because one of its calls of the lock hangs. That need not be
+			// reported here: the generator of a run without Cold waits for its calls, and so has
+			// already seen the hang.
 			return nil
 		}
 		return err
@@ -232,9 +234,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Make the next run warm up the victim, even a victim that is kept. This is meant to slow the
-	// start of new runs on a busy host. The warm-up takes longer there, and the run keeps its place
-	// in the semaphore lab.starts meanwhile.
+	// Make the next run warm up the victim, even if the victim is reused. The purpose is to start
+	// fewer runs on a busy host. A run keeps its place in the semaphore lab.starts during the
+	// warm-up, and a busy host makes the warm-up slow.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -277,9 +279,9 @@ func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	return redact.FromProcess().Error(err)
 }
 
-// Memory returns how many bytes the process of client 0 used after its warm-up. The number comes
-// from the first run in which it could be measured, and callers use it to decide how many runs to
-// play at once. It is 0 before that run, and stays 0 if clients have no processes of their own.
+// Memory returns how many bytes the process of client 0 used after its warm-up. Callers use the
+// number to decide how many runs to play at once. The number is measured only once, and is 0 until
+// then. It stays 0 if clients have no processes of their own.
 func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
 // StopIdle stops the clients that were kept for reuse. It does not affect runs in progress.

@@ -15,8 +15,8 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	env := m.Env()
 	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subject.Lease]*Grant{}}
 
-	// Connect the subject's environment to the history, so that the subject's renewals are recorded
-	// and its requests are counted.
+	// Set up c.env, which the subject receives, so that the history records the subject's renewals
+	// and r.health counts its requests.
 	c.env.Observe = c
 	c.env.Store = countingStore{env.Store, &r.health}
 	c.env.Fail = func(err error) {

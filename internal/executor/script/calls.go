@@ -31,8 +31,8 @@ type Abilities struct {
 }
 
 // A Holder is a thread that makes the calls of a sequence, whether or not it holds the lock at the
-// moment. A Holder has at most one waiting acquire or lease of the lock under test at a time, not
-// counting an inner lease.
+// moment. A Holder begins no new acquire of the first lock while it waits for that lock or has a
+// lease of it. The only exception is a reentry, which gives an inner lease.
 type Holder uint8
 
 // The holders. Some calls, such as a renewal or a downgrade, are made only by A, because A belongs
@@ -89,9 +89,9 @@ type Lease struct {
 // A model is the state of a correct lock during a sequence. It says which calls are legal next, and
 // is never used to judge a real lock.
 //
-// A real lock may serve its waiters in a different order, and so disagree with the model on who
-// holds and who waits. The sequence can still be played, because both agree that a holder is idle
-// when the model lets that holder begin an acquire.
+// A real lock may serve its waiters in a different order than the model does. The sequence can
+// still be played. The model lets a holder begin an acquire only if that holder is idle, and the
+// order of the waiters does not change who is idle.
 //
 // The model also forbids some calls that a correct lock would allow, only to keep the number of
 // sequences small.
@@ -99,11 +99,11 @@ type model struct {
 	Abilities
 	// leases has the state of each holder, for the first lock.
 	leases [Holders]Lease
-	// The field other is set while A holds a second lock. Using two locks reveals a library that
-	// mixes up their state.
+	// "other" is set while A holds a second lock. Using two locks reveals a library that mixes up
+	// their state.
 	other bool
-	// The field busy is set after VerbBusy. The next call of the sequence is then made while the
-	// victim has another call in flight.
+	// "busy" is set after VerbBusy. The next call of the sequence is then made while the victim has
+	// another call in flight.
 	busy bool
 	// orphan is set from a crash until the next grant, because the crashed client's lease may still
 	// be in the store.
@@ -112,8 +112,8 @@ type model struct {
 	passed bool
 	// ended is set after VerbClose or VerbCrash. A sequence closes or crashes at most one client.
 	ended bool
-	// The field recovering is set in a continuation, the calls that follow a fault. The fault may
-	// have left the lock taken, so a blocking acquire might hang. The holders use VerbTry instead.
+	// "recovering" is set in a continuation, the calls that follow a fault. The fault may have left
+	// the lock taken, so a blocking acquire might hang. The holders use VerbTry instead.
 	recovering bool
 }
 
@@ -144,7 +144,7 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 		return false
 	}
 	busy := func(h Holder) bool { return m.leases[h].State != LeaseIdle }
-	// The array needed says whether an acquire by each holder is worth generating.
+	// needed[h] says whether an acquire by the holder h is worth generating.
 	needed := [Holders]bool{
 		// A and A2 compete only if the lock excludes the threads of a client from each other.
 		A: m.Threads || !busy(A2),
@@ -168,15 +168,14 @@ func (m *model) conflicts(shared bool) bool {
 // acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
-// The method has reports whether h is the holder A, and A has a lease that it has not tried to
-// release. A lease that has ended (LeaseStale) counts too, because a holder that is unaware of the
-// loss goes on making calls.
+// "has" reports whether h is the holder A, and A has a lease that it has not tried to release. A
+// lease that has ended (LeaseStale) counts too, because a holder that is unaware of the loss goes
+// on making calls.
 func (m *model) has(h Holder) bool {
 	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
 
-// The method writes reports whether m.has(h) is true, the lease is exclusive, and there is no inner
-// lease.
+// "writes" reports whether m.has(h) is true, the lease is exclusive, and there is no inner lease.
 func (m *model) writes(h Holder) bool {
 	return m.has(h) && !m.leases[A].Shared && m.leases[A].inner == ""
 }
@@ -240,8 +239,8 @@ const (
 	VerbLeave = "leave"
 	// VerbDowngrade turns an exclusive lease into a shared one.
 	VerbDowngrade = "downgrade"
-	// VerbPass waits for one and a half times as long as a lease lasts. A fixed lease expires in
-	// that time, and any other lease that can expire has to be renewed.
+	// VerbPass lets about one and a half ttls pass. A fixed lease expires in that time. Any other
+	// lease that can expire has to be renewed.
 	VerbPass = "pass"
 	// VerbAcquireOther acquires a second lock.
 	VerbAcquireOther = "acquire-other"
@@ -264,9 +263,10 @@ func verbs() []verb {
 	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
 }
 
-// acquires returns the three verbs that begin an acquire, in shared or exclusive mode. In this
-// function and the next two, each literal gives the fields of a verb in the order name, text, kind,
-// legal, apply.
+// "acquires" returns the three verbs that begin an acquire, in shared or exclusive mode.
+//
+// Here and in leaseVerbs and clientVerbs, the fields of each literal are in this order: name, text,
+// kind, legal, apply.
 func acquires(shared bool) []verb {
 	suffix := ""
 	mode := " exclusive"
@@ -370,7 +370,8 @@ func clientVerbs() []verb {
 		toggle,
 	}, {
 		// To keep a call of the victim in flight, the probe delays the victim's next request.
-		// Nobody may be waiting, because that request could otherwise be the poll of a waiter.
+		// Nobody may be waiting for the lock, because the delay could then hit a waiter's poll
+		// instead of that call.
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering

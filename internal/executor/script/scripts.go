@@ -17,9 +17,10 @@ type Script struct {
 	Title string
 	// Calls are the calls of a generated script.
 	//
-	// A hand-written script does not play its Calls. They are a short sequence that resembles the
-	// script, and serve to compare it with other probes. If a part of that sequence has already
-	// shown a bug, the script is skipped, because it would show the same bug again.
+	// For a hand-written script, Calls is a short sequence that resembles the script. The sequence
+	// is never played, and serves only to compare the script with other probes. If a probe with
+	// some of these calls has already shown a bug, the script is skipped, because it would show the
+	// same bug again.
 	Calls Sequence
 }
 
@@ -44,8 +45,8 @@ const (
 	Marathon = "marathon"
 	// MarathonCrash lets a holder crash after as long a hold as that of Marathon.
 	MarathonCrash = "marathon-crash"
-	// LongWait keeps a client waiting for longer than a lease lasts, and then tests the lease that
-	// the client gets.
+	// LongWait keeps a client waiting for longer than one ttl, and then tests the lease that the
+	// client gets.
 	LongWait = "long-wait"
 	// Burst lets three clients take turns as fast as they can, with blocking acquires.
 	Burst = "burst"

@@ -95,8 +95,8 @@ func (s *slot) replicaTarget() live.Client {
 		Terminate: signal((*live.Process).Terminate),
 		Restart:   func() {}, // the supervisor starts the next process, not the world
 	}
-	// Orphan kills the main process but not its children. Its error is ignored: Orphan fails only on
-	// systems other than Linux, where checkReplica has refused this fault already.
+	// The method Orphan kills the main process but not its children. Its error can be ignored:
+	// Orphan fails only on systems other than Linux, and there checkReplica refuses this fault.
 	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() })
 	c.Crash = func() {
 		// Reading s.current needs no mutex, because the incarnation of a replica is never replaced.

@@ -43,8 +43,9 @@ type Live struct {
 	stalls *stall.Monitor
 	// background has the goroutines that crash and restart clients. Close waits for them.
 	background taskGroup
-	// hosted counts the shared processes (see pool.go) that have hosted a client of this world and
-	// are still alive. Such a process knows the addresses of this world's proxies.
+	// "hosted" counts the shared processes (see pool.go) that have run a client of this world and
+	// are still alive. Such a process may still connect to this world's proxies, so the proxies
+	// stay open until the count is 0; see Close.
 	hosted sync.WaitGroup
 
 	// ctx is the context of the world, and stop cancels it. Fail and Close call stop.
@@ -66,9 +67,9 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 		}
 	}
 	l := &Live{Config: c, server: s, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed))}
-	// Give each world a directory of its own, because worlds run side by side. A client may lock
-	// its whole directory, and then be blocked by a fault. In a common directory, that would block
-	// the clients of the other worlds too.
+	// Give each world a directory of its own, because worlds run side by side. Some clients lock
+	// their whole directory. If a fault stopped such a client in a common directory, the clients of
+	// the other worlds would be blocked too.
 	if parent := backend.Directory(s.instance); parent != "" && External(c.Subject) {
 		if l.directory, err = os.MkdirTemp(parent, ""); err != nil {
 			return nil, err
@@ -154,14 +155,15 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.server.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
-	// A proxy that knows the server's protocol reports every connection that does not follow the
-	// protocol as an error. So tell the proxies the protocol only if they need it, which is for a
-	// fault that can fire at more than one request (Fault.Repeats). That is either the fault of an
-	// application's probe, or a planned fault of a subject that opens its own connections.
-	//
-	// For an application, there is a second condition: a proxy must be able to deliver a request of
-	// this protocol twice (Protocol.Repeats).
+	// An application's proxies need to know the server's protocol if the probe's fault can fire at
+	// more than one request (Fault.Repeats). This applies only to a protocol in which a proxy can
+	// deliver a request twice (Protocol.Repeats).
 	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
+	// The proxies of a subject that opens its own connections need the protocol if a fault of the
+	// plan can fire at more than one request.
+	//
+	// Do not give the protocol to other proxies. A proxy that knows the protocol reports an error
+	// for every connection that does not follow it.
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
 	}
@@ -203,8 +205,8 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
-	// Register the secrets so that Mask hides them. Mask does not yet know a secret that comes from
-	// a file, such as a kubeconfig.
+	// Register the secrets so that Mask hides them in messages. A secret that comes from a file,
+	// such as a kubeconfig, has not been registered before.
 	s.run.server.secrets.Add(s.access.Token)
 	// Temporary servers use one ordinary word as both user name and password. Do not register such
 	// a password, because Mask would hide that word in every message.
@@ -261,18 +263,17 @@ func (l *Live) ParkVictim() {
 
 // PlaceVictim prepares client 0 for the probe with the given name. f is the probe's fault, or the
 // zero Fault if the probe has none. PlaceVictim returns an error if f cannot be injected.
-//
-// If the client is parked (see ParkVictim), PlaceVictim selects the kind of process in which the
-// client will start. A fault that pauses a process or sets its wall clock needs a process without
-// other clients. If the client is not parked, it stays in its current process.
 func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	s := l.slots[0]
 	p := &s.program
 	p.mu.Lock()
 	if s.parked {
+		// The next Run starts a new client, so choose its kind of process. A fault that pauses a
+		// process or sets its wall clock needs a process without other clients.
 		p.fakeClock = skewsWall(fault.Plan{f}, 0)
 		p.lane = lane{alone: p.fakeClock || f.Effect == fault.Pause, fakeClock: p.fakeClock}
 	} else {
+		// The client stays in its current process. Remember the probe that it served before.
 		p.earlier = append(p.earlier, p.lane.probe)
 	}
 	p.lane.probe = probe
@@ -411,7 +412,8 @@ func (l *Live) Close() error {
 		for _, p := range s.proxies {
 			err = cmp.Or(err, p.ProtocolError())
 		}
-		// The wall clock of a shared process belongs to the pool, which closes it.
+		// Close the program's fake wall clock, unless the process is shared. The pool closes the
+		// clock of a shared process.
 		if s.pool == nil {
 			err = errors.Join(err, s.program.closeClock())
 		}

@@ -25,7 +25,7 @@ type slot struct {
 	index int
 	// clock is the client's local clock.
 	clock *live.Clock
-	// faults is what makes the client's calls of its Store fail or wait during a fault.
+	// "faults" makes the client's calls of its Store fail or wait while a fault lasts.
 	faults *live.StoreFaults
 	// proxies has one proxy for each server. It is empty if the backend has no network.
 	proxies []*live.Proxy
@@ -49,7 +49,7 @@ type slot struct {
 	down int
 	// current is the running incarnation, or nil while the client is down.
 	current *incarnation
-	// finished has the incarnations that have ended. The method shutdown waits for their
+	// "finished" lists the incarnations that have ended, so that slot.shutdown can wait for their
 	// goroutines.
 	finished []*incarnation
 }
@@ -74,15 +74,16 @@ type incarnation struct {
 	process *live.Process
 	// seat is the incarnation's place in a shared process, or nil if it has none.
 	seat *seat
-	// killed is set when the incarnation ends. The method Open may be starting a program at that
-	// moment. Open checks this flag afterwards, and ends the new program if the flag is set.
+	// "killed" is set when the incarnation ends. At that moment, incarnation.Open (machine.go) may
+	// be starting a program. Open checks the flag after the start, and ends the new program if the
+	// flag is set.
 	killed bool
 
 	// mu guards the following fields.
 	mu sync.Mutex
 	// client is the code that runs on the incarnation. It is nil until boot has created it.
 	client Client
-	// ended is set when the incarnation ends. The method boot does nothing once ended is set.
+	// "ended" is set when the incarnation ends. From then on, incarnation.boot does nothing.
 	ended bool
 }
 
@@ -125,7 +126,7 @@ func (s *slot) proxyAddress() string {
 }
 
 // openEndpoints opens an endpoint, which is a listening address, on each of the client's proxies.
-// It stores the addresses and credentials in the incarnation's field server.
+// It stores the addresses and credentials in in.server.
 //
 // Each incarnation has its own endpoints so that a crash can disconnect it for good. The goroutines
 // of a crashed in-process library keep running in this process. They could otherwise reconnect and
@@ -256,11 +257,12 @@ func (in *incarnation) end(crashed bool) {
 	if crashed && c != nil {
 		c.Crash()
 	}
-	// Kill a child process before closing the endpoints, so that its connections end as they would
-	// in a real crash without a proxy.
+	// Kill a child process before closing the endpoints. Closing an endpoint resets its
+	// connections, and a process that was still alive could notice the reset and react to it.
 	seat := in.killProgram()
-	// Cut the connections before the calls below tell the subject that its incarnation has ended.
-	// The subject could otherwise log out and free its lock, which a crashed client cannot do.
+	// Cut the connections first. Only then tell the subject, through its seat, runtime and Store,
+	// that its incarnation has ended. The subject could otherwise log out and free its lock, which
+	// a crashed client cannot do.
 	for _, e := range in.endpoints {
 		e.Close()
 	}

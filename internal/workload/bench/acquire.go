@@ -101,9 +101,9 @@ func (c AcquireConfig) Validate() error {
 		if !(r >= minRate && r <= maxRate) {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
-		// At a fixed rate, the samples are taken within Samples/rate seconds. That must be at least
-		// the time from one recurring partition to the next, or all samples might fall between two
-		// partitions.
+		// A partition in a benchmark recurs at a regular interval; see PartitionPeriod. At the rate
+		// r, taking the samples lasts c.Samples/r seconds. That time must cover at least one such
+		// interval, or all samples might fall between two partitions.
 		for _, f := range c.Faults {
 			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
 				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s",
@@ -122,8 +122,8 @@ func (c AcquireConfig) Validate() error {
 	)
 }
 
-// known returns an error if one of the given values is not among the available ones. The error
-// message calls the value by the noun in the first argument, such as "case".
+// "known" returns an error if a value in "given" is not in "all". The argument "what" names the
+// values in the error message, as in "unknown case".
 func known[T ~string](what string, given, all []T) error {
 	for _, x := range given {
 		if !slices.Contains(all, x) {
@@ -134,8 +134,8 @@ func known[T ~string](what string, given, all []T) error {
 	return nil
 }
 
-// distinct returns an error if list has a value twice. The error message calls the value by the
-// noun in the first argument, such as "rate".
+// "distinct" returns an error if the list has a value twice. The argument "what" names the values
+// in the error message, as in "rate 5 is given twice".
 func distinct[T comparable](what string, list []T) error {
 	for i, x := range list {
 		if slices.Contains(list[:i], x) {
@@ -254,10 +254,9 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// acquire starts the clients, and calls the given callback once for every row of c. The callback
-// receives the row, and a function that measures the row and adds the samples to a tally. Because
-// the callback chooses the tally, Peers can collect the samples from several calls of acquire in
-// one cell.
+// "acquire" starts the clients, and calls each(r, measure) for every row r of c. The function
+// "measure" takes the row's samples, and adds them to a tally that "each" chooses. That lets Peers
+// collect the samples of several runs in one tally.
 func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
@@ -376,9 +375,8 @@ type turn struct {
 // countRequests. Each turn has a new lock, so that the turns cannot affect each other. For example,
 // a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
-// Unless the row has a fixed rate, prepare stops after half of a.duration, and so may return fewer
-// turns. It returns at least two. It returns an error if the first use of a lock has failed three
-// times.
+// Unless the row has a fixed rate, "prepare" stops after half of a.duration. It may then return
+// fewer turns, but never fewer than two.
 func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
@@ -392,6 +390,7 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 			turns = append(turns, next)
 			continue
 		}
+		// Try again with a new lock, but give up at the third failure.
 		failures++
 		if failures > 2 {
 			return nil, fmt.Errorf("even without faults: %w", err)
@@ -418,9 +417,9 @@ const (
 	// rate. It is well above the precision of timers, so that the schedule can be kept.
 	minInterval = 5 * time.Millisecond
 	// maxInFlight is about how many acquires may be in progress at once, unless the user sets a
-	// rate. A store's SDK typically keeps a pool of about ten connections for each client. With
-	// more acquires in progress, the two clients would exhaust their pools and keep opening new
-	// connections.
+	// rate. Two clients share the acquires, and a store's SDK typically keeps a pool of about ten
+	// connections for each client. More acquires would exhaust the pools, and the clients would
+	// keep opening new connections.
 	maxInFlight = 16
 )
 
@@ -441,8 +440,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)
 	} else {
-		// If there is a recurring partition, spread the acquires over at least the time from one
-		// partition to the next, which ends at w.least.
+		// Spread the acquires at least until w.least. If there is a recurring partition, they then
+		// cover the whole time from one partition to the next.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
 	stopBaseline, err := a.startBaseline(r, interval)
@@ -464,9 +463,9 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 		join()
 	}
 
-	// Unless an acquire got stuck, report the time of an acquire as a multiple of the time of a raw
-	// write (see startBaseline). The ratio is taken separately for each tenth of the samples. It
-	// thus compares acquires and writes from about the same time, even if the host's speed changes.
+	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline),
+	// unless an acquire got stuck. The host's speed may change during the run. So split the
+	// acquires and the writes into ten consecutive parts, and take a ratio for each part.
 	writes := roundMedians(stopBaseline())
 	acquires := roundMedians(t.samples)
 	if writes != nil && acquires != nil && t.stuck == 0 {

@@ -22,8 +22,8 @@
 //   - A cell is one line in the table of a result. It has the figures for one combination of
 //     parameters, which are called its labels. A tally collects the samples for a cell (tally.go).
 //   - The answer is the sentence or two that sum up a result.
-//   - A batch is a set of locks that one client, the holder, holds while another client, the
-//     waiter, waits for them. One fault then gives a sample for each lock (batch.go).
+//   - A batch is a set of locks that are tested together, so that one fault gives a sample for each
+//     lock (batch.go). One client, the holder, holds them all. Another, the waiter, waits for them.
 //   - A failover is the time from a holder's failure until the waiter has the lock.
 //   - An outage is a limited time in which a holder cannot reach the server. The holder survives
 //     the outage if it still has its locks afterwards.
@@ -32,7 +32,7 @@
 //     outage that a holder must survive.
 //   - A trial is one experiment of Tune, such as one outage. The final trial tests the best setting
 //     once more.
-//   - A use is a way to run a lock, such as directly or in a leader election; see [Use].
+//   - A "use" is a way to run a lock, such as directly or in a leader election; see [Use].
 //   - An overlap is a time in which two clients hold the same lock.
 //   - The conditions are background faults, such as latency, under which a lock is measured
 //     (faults.go).

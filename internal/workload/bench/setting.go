@@ -31,12 +31,12 @@ type setting struct {
 	// uses lists the ways to run the lock with this setting; see TuneConfig.Uses.
 	uses []Use
 
-	// failover is the failover time that the advice states: the slowest measured failover plus the
-	// safety margin (marginPercent). It is negative if it is unknown.
+	// "failover" is the failover time that Tune reports to the user: the slowest measured failover
+	// plus the safety margin (marginPercent). It is negative if it is unknown.
 	failover time.Duration
-	// survives is the length of outage that the advice says a holder survives. The length is valid
-	// for every kind of outage that was tried, and for every use. The safety margin has been
-	// subtracted. The length is negative if it is unknown.
+	// "survives" is the longest survivable outage that Tune reports to the user, with the safety
+	// margin subtracted. It applies to every kind of outage that was tried, and to every Use. It is
+	// negative if it is unknown.
 	survives time.Duration
 
 	// partial reports that an error or an interruption cut the measurement short.
@@ -50,16 +50,16 @@ type setting struct {
 	parallel int
 	// failovers has the measured failover times.
 	failovers tally
-	// outages has one search for each kind of outage, in the order of the package variable outages.
-	// Each looks for the longest outage of its kind that a holder survives.
+	// outages[i] is the search for the longest survivable outage of one kind. The kinds are in the
+	// same order as in the package variable "outages".
 	outages [len(outages)]search
 	// skew is the search for the greatest harmless difference between the clients' wall clocks.
 	skew search
 	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// silent reports that the holder sent at most one request while countRequests watched it. A
-	// holder that keeps its lock beyond the ttl without requests probably has a much longer lease
-	// than it was asked to use; see series.checkTTL.
+	// "silent" is set if the holder sent at most one request while countRequests watched it. Such a
+	// holder may have kept its lock without renewing it, which suggests that the lock uses a much
+	// longer ttl than it was given; see series.checkTTL.
 	silent bool
 	// undisturbed is the tally of the trials that inject no fault, and records whether mutual
 	// exclusion held in them. The host's stalls during all rounds are added to this tally too.
@@ -78,8 +78,8 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// reserve returns the greatest Use.Reserve among the uses of s, or 0 if s has no uses. The outage
-// that a Use survives is shorter, by its Reserve, than the outage that the lock itself survives.
+// "reserve" returns the greatest Use.Reserve in s.uses, or 0 if s.uses is empty. A Reserve is how
+// much sooner a Use gives up during an outage than the lock itself does.
 func (s *setting) reserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
@@ -97,9 +97,8 @@ func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	return names
 }
 
-// setFigures computes s.failover and s.survives from the measurements. Each kind of outage has a
-// longest length that the holder survived, and s.survives is based on the shortest of these
-// lengths.
+// setFigures computes s.failover and s.survives from the measurements. s.survives is based on the
+// kind of outage that the holder tolerated least well.
 func (s *setting) setFigures() {
 	s.failover = withMargin(s.slowest())
 	s.survives = -1
@@ -146,7 +145,7 @@ func (s *search) passed() time.Duration {
 // next returns n sizes to try next. They evenly divide the range from the greatest harmless size to
 // the least harmful size. If no size has done harm yet, the range ends at the given limit.
 //
-// The last argument is the size that the user requires the lock to tolerate, or 0.
+// The argument "need" is the size that the user requires the lock to tolerate, or 0.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
 	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
 	step := (high - low) / time.Duration(n+1)
@@ -193,9 +192,9 @@ func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, 
 	}}
 }
 
-// The numbers of the clients that measure a setting. The comments name the methods of session that
-// use them. Each trial of a round has its own holder, because the trials run at the same time and a
-// fault affects all locks of a client.
+// The indexes of the clients that measure a setting. Each trial of a round has its own holder,
+// because the trials run at the same time and a fault affects all locks of a client. The names
+// skewTrial, powerLoss and so on below are methods of "session".
 const (
 	// skewHolder and skewWaiter are the clients of skewTrial, which offsets their wall clocks.
 	skewHolder, skewWaiter = 0, 1
@@ -237,9 +236,9 @@ const (
 	skewRounds = 6
 )
 
-// prepare finds out three things that the trials depend on, and stores them in set: how many locks
-// the server can handle, whether clock skew can be injected, and whether the lock renews its
-// leases. The argument known is a setting that has already been measured for this lock, or nil.
+// "prepare" finds out three things that the trials depend on, and stores them in "set": how many
+// locks the server can handle, whether clock skew can be injected, and whether the lock renews its
+// leases. The argument "known" is a setting that has already been measured for this lock, or nil.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
@@ -263,8 +262,8 @@ func (s *session) prepare(set, known *setting) error {
 	return err
 }
 
-// searchTrials returns the trials of the given round, which counts from 0. The last argument is the
-// length of outage that the user requires a holder to survive, or 0; see search.next.
+// searchTrials returns the trials of the given round, which counts from 0. The argument "need" is
+// the length of outage that the user requires a holder to survive, or 0; see search.next.
 func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
 		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.next(searchWidth, s.TTL, need) })
@@ -358,8 +357,8 @@ func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batc
 	if err := heal(); err != nil {
 		return b, false, err
 	}
-	// The holder may appear to have its locks and yet have stopped renewing, for example after a
-	// renewal that the outage held back. So wait until such a lease would have expired.
+	// The outage may have made the holder stop renewing, although it still appears to have its
+	// locks. So wait long enough for a lease that is no longer renewed to expire.
 	survived = !s.Until(s.leaseSpan(), b.taken) && b.keepsAll()
 	b.harmed = !survived
 	return b, survived, s.Err()
@@ -392,8 +391,8 @@ func (s *session) cutOff() (*batch, error) {
 // locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
 // because nothing closes the holder's connections and a whole ttl is still to run.
 //
-// The first argument says whether the lock renews its leases. If it does, the power loss follows
-// the holder's nth request; see failoverTrial. The caller must end the batch.
+// The argument "renews" says whether the lock renews its leases. If so, the power loss follows the
+// holder's nth request; see failoverTrial. The caller must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
@@ -431,8 +430,8 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 }
 
 // skewTrial reports whether a holder keeps its lock while the waiter's wall clock is ahead of the
-// holder's by d. The batch that it returns is always nil. skewTrial ends the batch itself, because
-// only then is the history checked for overlaps.
+// holder's by d. The result depends on overlaps, which are counted only when a batch is ended. So
+// skewTrial ends its batch itself, and always returns a nil batch.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
 	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
 	if err != nil {
@@ -447,9 +446,9 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 		hold = s.TTL * 9 / 10
 	}
 	// The skew has done harm if the history shows an overlap, or if the waiter took the lock while
-	// the holder's lease was valid. Looking for overlaps is not enough. Some holders check with the
-	// server whenever they are asked about their lease, and so never claim a lock that they have
-	// lost.
+	// the holder's lease was valid. The second test is for holders that ask the server whether they
+	// still have the lock. Such a holder never says that it has a lost lock, so the history shows
+	// no overlap.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)

@@ -30,10 +30,9 @@
 //     threads that make its calls: A and A2 in the victim, B in the contender, and C in the
 //     observer.
 //   - The player is the object that plays one probe. When a fault fires or the probe is aborted, the
-//     player halts. Its calls and waits then do nothing, so that the rest of the script is left out.
+//     player halts. A halted player skips all calls and waits, and so the rest of the script.
 //   - The Driver (executor.Driver) makes the player's calls, injects its faults, and has the clock.
-//   - A fault is armed from when it is injected until it is ended. Unlike in package executor, a
-//     fault that has fired still counts as armed.
+//   - A fault is armed from when it is injected until it is ended, even if it has already fired.
 //   - The first lock is the one under test. A few scripts also use other locks.
 //   - A lease is fixed if the library does not renew it in the background.
 //   - A lease is stale if it has ended, and its holder has not released it.
@@ -43,8 +42,7 @@
 //   - A session is a client's registration with the store, which heartbeats keep alive. In some
 //     libraries, all leases of a client end when its session expires.
 //   - The plan is the list of a lock's probes.
-//   - A sample is here a whole run without faults, from which the lock is measured or probes are
-//     planned.
+//   - A sample is a whole run without faults. Samples serve to measure the lock and to plan probes.
 //
 // To see how one probe is played, begin at Play in play.go, and at the type player. The scripts are
 // in sequence.go and scripts.go, the reactions in reactions.go, and the recovery in recovery.go. To

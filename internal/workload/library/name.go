@@ -29,8 +29,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return lockMechanism(r, s)
 }
 
-// Grouping treats two violations with the same symptom as one problem if they are blamed on the
-// same call; see workload.Mechanism.SameCall.
+// Grouping says when two violations with the same symptom are reported as one problem: when both
+// are blamed on the same call. See workload.Mechanism.SameCall.
 func (Workload) Grouping() workload.Grouping {
 	// The steps StepRetry and StepReuse count as one call, because in both the victim acquires its
 	// next lease after the fault.
@@ -41,8 +41,9 @@ func (Workload) Grouping() workload.Grouping {
 }
 
 // lockMechanism returns the mechanism of a symptom that does not follow from the lock's contract.
-// By default, it blames the call in which the fault began, and the kind of that fault. But many
-// different probes may show the same bug, and the cases below give such a bug a single name.
+// By default, it blames the call in which the fault began, and the kind of that fault. Some bugs
+// show in many different probes, and would get many names that way. The cases of the switch give
+// each such bug a single name.
 func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	p := r.Scenario.Probe
 	m := workload.Mechanism{Call: string(p.FindStep().Call), Trigger: workload.TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
@@ -95,10 +96,9 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // the step in which the symptom s appeared. The result is "" for other symptoms, or if no step is
 // to blame.
 //
-// After its fault, every probe goes on with the steps of the recovery: the victim tries the lock
-// again, releases its ended lease, and later uses the lock once more. If one of those steps does
-// the harm, many different faults lead to the same harm. lockMechanism then blames the step instead
-// of the fault.
+// For example, the victim's release of a stale lease during the recovery may do the harm. Every
+// probe with a fault has a recovery, so many different faults would show that bug. lockMechanism
+// therefore blames the step instead of the fault.
 func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	step := workload.StepAt(r, s.At)
 	released := func(e history.Event) bool {
@@ -111,8 +111,9 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 		return script.StepLateRelease
 	case step.Step != script.StepLateRelease:
 	case !slices.ContainsFunc(r.History, released):
-		// The step of the late release has not released anything yet. It has only asked whether the
-		// lease is valid, and so revealed harm that was done earlier.
+		// The symptom appeared in StepLateRelease, but before the step called release. So far the
+		// step has only asked whether the lease is valid, which revealed harm that was done
+		// earlier.
 		return ""
 	case s.Kind == verdict.TwoHolders && s.Client == script.Victim:
 		// The victim has become the second holder during its late release, but a release grants
@@ -122,10 +123,9 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	return step.Step
 }
 
-// followsLateRelease reports whether the exclusive hold that is current at the given time has been
-// exposed to a late release. A late release is the successful release of an earlier lease that had
-// already expired. Such a release counts if it came after the hold began, and before the given
-// time.
+// followsLateRelease reports whether a late release has happened during the exclusive hold that is
+// current at the time "at", and before that time. A late release is the successful release of an
+// earlier lease that had already expired.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
 	expired := map[int64]bool{} // by grant

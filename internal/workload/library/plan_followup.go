@@ -2,8 +2,8 @@ package library
 
 // This file plans the follow-ups. A follow-up repeats a probe with one fault, its parent, and adds
 // either a continuation or a second fault. A continuation is a few generated calls after the fault.
-// Follow-ups can be planned only once the parent has run, because they depend on the state in which
-// the fault left the clients, and on the requests that it caused.
+// Follow-ups can be planned only once the parent has run. They depend on the state in which the
+// parent's fault left the clients, and on the requests that this fault caused.
 
 import (
 	"context"
@@ -27,21 +27,21 @@ func mayBeFollowed(p script.Probe) bool {
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether x may be a parent. x must be selected, and mayBeFollowed must accept
-// it. It must also have run without a violation, because its follow-ups would only repeat that
-// violation.
+// followsUp reports whether x may be a parent. The user's selection of probes must include x, and
+// mayBeFollowed must accept x. x must also have run without a violation, because its follow-ups
+// would only repeat that violation.
 func followsUp(x workload.Planned) bool {
 	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
 	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
 }
 
-// parents returns the probes from which follow-ups are derived. The order matters. If several
+// "parents" returns the probes from which follow-ups are derived. The order matters: if several
 // parents leave the clients in the same state, or cause the same new request, only the first of
-// them gets the follow-ups for it. The probes in which the victim retries its call come last,
-// because the retry may have cleared what the fault left behind. Probes that passed by chance are
-// left out.
+// them gets the follow-ups for that state or request.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
+	// Put the probes in which the victim retries its call last, because the retry may have cleared
+	// what the fault left behind.
 	retries := func(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
 	last := where(all, retries)
 	return append(slices.DeleteFunc(all, retries), last...)
@@ -54,9 +54,8 @@ func (e *planner) passedByChance(p script.Probe) bool {
 		return false
 	}
 	// Look at the probe that delays the reply instead, in which the server always applies the
-	// request. If that probe has a violation, p was only lucky. Whichever follow-ups of p lost the
-	// race would report the same bug again, under names that change from one exploration to the
-	// next.
+	// request. If that probe has a violation, p was only lucky. Some follow-ups of p would be
+	// unlucky, and would report the same bug again, under different names in each exploration.
 	p.Fault.Effect = fault.DelayReply
 	applied := e.Find(p.Name())
 	return applied != nil && applied.Is(executor.ProbeViolation)
@@ -67,14 +66,14 @@ func (e *planner) passedByChance(p script.Probe) bool {
 type outcome struct {
 	trigger workload.Trigger
 	script.Situation
-	// pending is set if a release has failed before it reached the server, so that the lease lives on
-	// there.
+	// "pending" is set if a release failed before it reached the server. The server then still has
+	// the lease.
 	pending bool
 }
 
-// planContinuations plans, for a parent, every continuation that is possible in the state that the
-// parent's fault has left. It normally does so only for the first parent with each outcome. If its
-// argument is true, it does so for every parent.
+// planContinuations plans the continuations of the parents. A parent gets every continuation that
+// is possible in the state that its fault has left. Of several parents with the same outcome, only
+// the first gets continuations, unless "all" is true.
 func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
@@ -98,13 +97,9 @@ func (e *planner) planContinuations(all bool) {
 	}
 }
 
-// planSecondFaults plans probes with two faults. The second fault is aimed at a request that the
-// victim sends only after a first fault. Such a request is a retry, or has an operation (such as
-// GET or DEL) that occurs in none of the samples. planSecondFaults also plans the probes that
-// cutsAfterMiscount returns.
-//
-// A crash gets no second fault, because the requests that follow it are those with which the new
-// process warms up.
+// planSecondFaults plans probes with two faults: those of cutsAfterMiscount, and those whose second
+// fault is aimed at a request that the first fault caused. Such a request is either a retry, or has
+// an operation (such as GET or DEL) that occurs in no sample.
 func (e *planner) planSecondFaults() {
 	for _, p := range where(e.cutsAfterMiscount(), e.selectsFollowUp) {
 		e.Add(p)
@@ -115,15 +110,17 @@ func (e *planner) planSecondFaults() {
 		}
 	}
 	for _, x := range e.parents() {
+		// A crash gets no second fault, because the requests that follow a crash are only the
+		// warm-up of the new process.
 		if faultinfo.Impact(x.Probe().Fault) != faulttable.Kills {
 			e.planSecondFaultsOf(x.Probe(), x.Result())
 		}
 	}
 }
 
-// planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
-// the requests that the victim sent after the first fault began, and that are new. A request is new
-// if e.covered does not list its kind yet.
+// planSecondFaultsOf plans the second faults for the parent p, given its run r. The second faults
+// are aimed at the new requests that the victim sent after the first fault began. A request is new
+// if e.covered does not have its key, which is normally the request's operation.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)
@@ -133,8 +130,9 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	var previous wire.Request
 	for _, q := range where(r.Requests[span.First:], ofVictim) {
 		count[q.Op]++
-		// A retry of a request that a fault has hit is a kind of its own. But in a step that polls
-		// or renews, the same request would come again anyway, and does not count as a retry.
+		// If q retries a request that a fault has hit, give q a separate key, so that q can count
+		// as new. In a step that polls or renews (step.Repeats), the same request would come again
+		// anyway, so there q is no retry.
 		key := q.Op
 		if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
 			key = "retry of " + q.Op + " in " + step.Name
@@ -183,8 +181,8 @@ func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 	return probes
 }
 
-// batch is how many scripts spendBudget plans at a time. The longer scripts are too many to plan at
-// once.
+// "batch" is how many scripts spendBudget plans at a time. There are too many long scripts to plan
+// them all at once.
 const batch = 5000
 
 // spendBudget runs further probes in stages, until the time of e.Budget is used up. The stages are:

@@ -1,8 +1,8 @@
 package library
 
 // This file plays the recovery, which follows the reaction to every fault. The fault is over by
-// then. The recovery lets the victim act on whatever it still believes, brings every acquire to an
-// end, and tests that the lock and the victim work as before.
+// then. The recovery lets the victim use its leases, even those that have ended. It then brings
+// every acquire to an end, and tests that the lock and the victim work as before.
 //
 // The rival is the contender's acquire. A lease is stale if it has ended and its holder has not
 // released it. To challenge a lease is to let the observer try the lock, which must be refused.
@@ -37,8 +37,9 @@ func (p *player) continueWith(s script.Sequence) {
 	p.step(script.StepContinue, func() {
 		// Wait until the victim's session can no longer expire because of the fault.
 		p.sleep(p.sessionAtRisk())
-		// On a semaphore, the fixed leases on the other permits may soon expire. Replace them,
-		// unless the contender holds the lock.
+		// On a semaphore, extra clients hold all permits but one; see player.fill. If their leases
+		// are fixed, those may soon expire. Replace those leases, unless the contender holds the
+		// lock.
 		if !holding(p.rival()) {
 			p.fill()
 		}
@@ -75,12 +76,13 @@ func (p *player) resolve() {
 	// The end of the fault may just have freed the lock, so give a waiting contender a moment.
 	// Canceling its acquire in the middle of a grant would amount to a second fault.
 	p.wait(p.brief(), none(waiting, rival))
-	// A contender that is still waiting now gives up. If a long fault or a slow victim has used up
-	// the contender's fixed lease, that lease is released without a challenge.
+	// A long fault or a slow victim may have outlasted the contender's fixed lease. Such a lease
+	// cannot be challenged.
 	//
-	// The lease is kept if a stall of the host used it up. The challenge then marks the probe as
-	// skipped, and the probe is run again.
+	// If a stall of the host is to blame (p.starved), challenge the lease anyway. The challenge
+	// then marks the probe as skipped, and the probe is run again.
 	usedUp := p.fixed() && p.outlived(rival) && !p.starved()
+	// Cancel the contender's acquire if it is still waiting, or release its expired lease.
 	if waiting(rival) || usedUp {
 		p.release(rival)
 	}
@@ -108,8 +110,9 @@ func (p *player) releaseStale(stale []*executor.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *executor.Acquisition
-	// If the contender has come and gone, the victim acquires the free lock first. The library's
-	// state for the stale leases, such as a timer, must not end the new lease.
+	// In some reactions, the contender gets the lock and releases it again. The victim then
+	// acquires the free lock before it uses its stale leases. The library's state for the stale
+	// leases, such as a timer, must not end the new lease.
 	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
@@ -182,11 +185,11 @@ func (p *player) handOn() {
 		p.release(where(own, holding)...)
 	}
 	p.awaitTakeover(next)
-	// A lock that never expires stays taken after a failed release. That is no bug, because the
-	// holder got an error and can repeat the release. So the victim repeats it now.
+	// If leases never expire, a failed release leaves the lock taken. That is no bug, because the
+	// holder got an error and can repeat the release. So let the victim repeat its release.
 	//
-	// But the victim must first have stopped sending requests for the lock. If it still renews the
-	// lease, that is a bug, which the repeated release would hide.
+	// Do so only if the victim has stopped sending requests for the lock (p.silent). A victim that
+	// still renews its lease has a bug, which the repeated release would hide.
 	if !holding(next) && p.silent() {
 		p.begin(history.OpRepeat, own...)
 	}
@@ -206,9 +209,9 @@ func (p *player) reuse() {
 		p.takeTurn(victim, subject.Options{Shared: true})
 	}
 	a := p.takeTurn(victim, blocking)
-	// After a fault of the store, the victim's pool may have broken connections. The victim may then
-	// have lost the lease of this turn, or failed to release it. The checker excuses that only during
-	// the time allowed for reconnecting, so the victim takes another turn once that time is over.
+	// A fault of the store may have left broken connections in the victim's connection pool. The
+	// victim may therefore have lost the lease "a", or failed to release it. The checker excuses
+	// such a failure for limits.StartupTime after the fault. So test again when that time is over.
 	kept := released(a) && !p.superseded(a)
 	reconnecting := p.fault.healedAt + limits.StartupTime - p.Now()
 	if !kept && p.fault.Target == fault.Store && reconnecting > 0 {

@@ -32,8 +32,8 @@ import (
 // Hooks are the parts of a probe that depend on the kind of application. A workload supplies them to
 // [Group.Play]. The fields are required unless they are said to be optional.
 type Hooks struct {
-	// Classifier decides which requests are the lock's. Those requests update State.Asked, and are
-	// kept in the probe's result.
+	// Classifier decides which requests are the lock's. The probe's result keeps those requests,
+	// and State.Asked has the time at which a replica last sent one.
 	Classifier *Classifier
 	// ClassOf returns the class of a request. The proxies call it, because a fault may be aimed at
 	// the requests of one class.
@@ -47,9 +47,9 @@ type Hooks struct {
 	// has itself recorded what the line means, it returns false, and the line is not recorded
 	// again.
 	Line func(r *Replica, line string) (op history.Op, record bool)
-	// Request is called on the script's goroutine for each request whose outcome is known, except
-	// those that only maintain a connection. It records what the request means. If it returns false,
-	// it is called for the same request again later.
+	// Request records in the history what a request means. The hook is called on the script's
+	// goroutine for each request whose outcome is known, except those that only maintain a
+	// connection. If the hook returns false, it is called again later for the same request.
 	Request func(wire.Request) (done bool)
 	// Event is optional. It is called for each event that a replica records, with the group locked;
 	// see Group.Lock.
@@ -73,9 +73,8 @@ type Hooks struct {
 // pass to the checker. Play first waits until the Limiter lets another probe start. Play's errors
 // are those of executor.Lab.Run, and include set-up errors. A group can be played only once.
 //
-// If a replica started too slowly, the history says that the rest of the probe was skipped.
-// Otherwise the status of the result is executor.ProbeNotReached if the probe has a fault that did
-// not fire. In all other cases hooks.Assess decides the status.
+// The result also says if the probe did not test what it was meant to, for example because its
+// fault did not fire; see Group.record.
 func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, hooks Hooks) (r *executor.Result, err error) {
 	s := g.scenario
 	g.hooks = hooks
@@ -119,8 +118,8 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 // NewGroup returns the group for the probe of s, or a set-up error if the backend is simulated. The
 // group has no replicas and no driver until it is played.
 //
-// The workload supplies the function params, which returns the checker's parameters for a scenario;
-// see [Params].
+// The argument "params" is the workload's function that returns the checker's parameters for a
+// scenario; see [Params].
 func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenario.Scenario) history.Params) (*Group, error) {
 	if scenario.Simulated(s.Backend) {
 		return nil, setupError("an application needs a real server; select one with --backend")
@@ -193,8 +192,8 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	// A set-up error shows the output of the process in g.command. So p replaces an earlier process
-	// there only after p has exited. Until then, p may not have printed its error.
+	// A set-up error shows the output of the process in g.command. If an earlier process is there,
+	// keep that process until p has exited, because p may not have printed its own error before.
 	g.command.CompareAndSwap(nil, p)
 	g.throttle(p)
 	g.command.Store(p)
@@ -249,9 +248,9 @@ func (g *Group) record() (*executor.Result, error) {
 // those that only the run itself can give, such as its end and its stalls. Each workload wraps this
 // function, and passes its own kind of run.
 //
-// The result's TTL is the length of the lease, as the application's requests state it, or else as
-// the user declared it with --ttl. If neither is known, the contract declares no lease. The TTL is
-// then the argument ttl, and serves only to scale the probe's waits and time limits.
+// The result's TTL is the ttl that the application's requests state, or else the one that the user
+// declared with --ttl. If neither is known, the contract declares no lease. The argument "ttl" is
+// then used instead, but only to scale the probe's waits and time limits.
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}

@@ -26,8 +26,8 @@ type Play func(
 	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *Limiter,
 ) (*executor.Result, error)
 
-// NewPlayer returns a player that plays each probe of the application in s by calling the given
-// function. The probes share one Limiter.
+// NewPlayer returns a player for the application that s describes. The player calls "play" for each
+// probe. The probes share one Limiter.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
 	limiter := &Limiter{Busy: s.Busy}
 	limited := func(
@@ -39,8 +39,8 @@ func NewPlayer(s workload.Setting, play Play) workload.Player {
 }
 
 // A player is the workload.Player of an application. Each probe has a server and processes of its
-// own, which end with the probe. So the probes need not be divided into classes by the resource
-// that they need (see workload.Lane).
+// own, which end with the probe. So all probes are scheduled alike, and need no separate lanes (see
+// workload.Lane).
 type player struct {
 	workload.Player
 	limiter *Limiter

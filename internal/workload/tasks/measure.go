@@ -25,8 +25,8 @@ const sampleTasks = 10
 // in the set-up, it stops the script with a set-up error.
 func (g *group) firstRun() {
 	// Let one replica run alone at first. Some replies are ambiguous: a 0 from the server may be a
-	// refusal or an ordinary result. Nobody competes with a lone replica, so g.requests can learn
-	// from it which ambiguous replies are ordinary.
+	// refusal or an ordinary result. Nobody competes with a lone replica, so the classifier
+	// g.requests can use this time to learn which ambiguous replies are ordinary.
 	first := g.Replicas()[0]
 	g.startFirst(replica.FirstUnits)
 	g.learnSubmissions()
@@ -42,7 +42,8 @@ func (g *group) firstRun() {
 	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
 		g.Stop(g.Failure(first, "no task was done within a minute; check --done"))
 	}
-	// Call learnSubmissions again, in case the first few tasks did not show how the load prints IDs.
+	// Try again to learn how the load prints the IDs of tasks, in case the first few tasks did not
+	// show that.
 	g.learnSubmissions()
 	if why := g.explainTasks(); why != "" {
 		g.Stop(g.Failure(first, "%s", why))
@@ -144,11 +145,11 @@ func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
 // missedTask reports whether the fault of a probe in the step Work came too late to interrupt a
-// task, in which case the probe gets the status executor.ProbeNotReached. It returns false for a
-// fault that is aimed at a request. It also returns false if the tasks are too short, because no
-// repetition of the probe would do better.
+// task. Such a probe gets the status executor.ProbeNotReached.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
+	// A fault that is aimed at a request never counts as too late. Nor does a fault among tasks
+	// that are too short to hit, because repeating the probe would not help.
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {
 		return false
 	}

@@ -27,9 +27,9 @@ func (g *group) play() {
 	} else {
 		g.steps()
 	}
-	// ErrStuck means that no new task began in time. Perhaps the load has stopped submitting tasks.
-	// The checker then finds nothing wrong, so record a skip to keep the probe from passing. If a
-	// task was waiting, the checker reports a violation in spite of the skip.
+	// ErrStuck means that no new task began in time. If a task was waiting, the checker reports a
+	// violation. But if the load has stopped submitting tasks, the checker finds nothing wrong.
+	// Record a skip, so that the probe does not pass in that case. A skip hides no violation.
 	if errors.Is(g.Stopped(), replica.ErrStuck) {
 		g.Skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
@@ -62,8 +62,8 @@ func (g *group) steps() {
 	g.tryEachAlone()
 }
 
-// period returns how long a task may stay claimed by a replica that has died. It is the lease, or the
-// time for which a task was seen to wait after a crash, whichever is longer.
+// "period" returns how long a task may stay claimed by a replica that has died. That is one ttl, or
+// the time for which a task was seen to wait after a crash, whichever is longer.
 func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
 // startFirst starts the first replica, and waits until it has begun n tasks. If the replica does not
@@ -104,9 +104,10 @@ func (g *group) startOthers(every time.Duration) {
 		r.Start()
 	}
 	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
-	// AwaitAsking waits for each replica's first request for a lock, but returns at once if the
-	// backend has no server. So also wait until each replica has made a real request, begun a task
-	// or exited. Without a server, a request is a system call on the replicas' shared directory.
+	// AwaitAsking waits for each replica's first request for a lock. If the backend has no server,
+	// it waits only for the start of each process. So also wait until each replica has begun a
+	// task, exited, or made a request since its start. Without a server, a request is a system call
+	// on the replicas' shared directory.
 	starting := func(r *replica.Replica) bool {
 		s := r.Status()
 		return s.Asked <= s.Started && s.Units+s.Exits == 0
@@ -207,8 +208,8 @@ func (g *group) disturbTask() {
 		// Let the fault last for longer than most clients go on retrying.
 		g.Wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case replica.BreaksConnections(f):
-		// Such a fault has two probes. The case above handles the long one, and this is the short
-		// one.
+		// This fault has a long probe and a short one. The long probe has the reaction script.Long,
+		// so this is the short one.
 		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
 		g.Wait(lasts)
@@ -218,8 +219,8 @@ func (g *group) disturbTask() {
 		g.Restart(victim)
 	}
 	// Later probes need to know how long an interrupted task waits for another replica. If neither
-	// the profile nor --ttl says so, this run measures that time: wait until the victim's task ends
-	// or begins again.
+	// the profile nor --ttl gives that time, measure it now: wait until the victim's task ends or
+	// begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
 		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
 			t := l.Interrupted(victim.Index(), struck)
@@ -278,9 +279,10 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		if f.Target != fault.Store {
 			f.Target = victim.Index()
 		}
-		// Keep the victim from being restarted while the fault lasts. A fault that waits for a
-		// request is left out here, because the victim must keep running in order to send that
-		// request. For such a fault, replica.Replica.Crash prevents the restart.
+		// If the fault kills the victim, keep the victim from being restarted while the fault
+		// lasts. Do not do so yet if the fault waits for a request, because the victim may need a
+		// new process to send that request. When such a fault fires, replica.Replica.Crash prevents
+		// the restart.
 		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
@@ -300,8 +302,9 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 // enough time for them. It marks this period, called the drain, in the history. The checker counts a
 // task as lost if the task was known before the drain and is still unfinished after it.
 func (g *group) drain() {
-	// The replicas get a timeout, slightly longer than the checker's limit for a task, and a
-	// backlog restarts it. After this many timeouts in all, drain gives up and records a skip.
+	// The replicas get slightly longer than the checker's limit for a task. This timeout starts
+	// anew while they work off a backlog, so "rounds" limits the whole drain, in multiples of the
+	// timeout. At that limit, "drain" gives up and records a skip.
 	const rounds = 10
 	if g.Stopped() != nil {
 		return
@@ -339,7 +342,7 @@ func (g *group) drain() {
 // meant to stay down. It ends when every replica has taken a task, or when no task begins in time.
 func (g *group) tryEachAlone() {
 	since := g.Now()
-	// The list "left" has the replicas that are still running.
+	// "left" lists the replicas to test: those that are not meant to stay down.
 	left := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
 	took := func(r *replica.Replica) bool { return r.Status().Progress > since }
 	for g.Stopped() == nil && g.Driver().Err() == nil {

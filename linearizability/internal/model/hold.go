@@ -79,9 +79,9 @@ const (
 	// Indeterminate means that an acquire has an unknown outcome, for example because its reply was
 	// lost. If the acquire took effect, the hold may end at any time.
 	Indeterminate
-	// Reported means that a response, such as a refused acquire, named Client as the holder. This
-	// "report" is not a hold of its own. It claims that Client had the lock at some instant in
-	// Acquire, so another hold of that client must explain it.
+	// Reported means that a response, such as a refused acquire, named Client as the holder. Such a
+	// report is not a real hold. It says that Client had the lock at some instant in Acquire, so
+	// another hold of that client must explain the report.
 	Reported
 )
 
@@ -130,8 +130,8 @@ const (
 // the given interval.
 func operation(verb string, h *Hold, during Interval, turn turn) porcupine.Operation {
 	// Ignore the given turn in two cases:
-	//   - The hold may have ended by the time of its grant. The turns could then put the end of the
-	//     hold before its acquire.
+	//   - The hold may have ended by the time of its grant. Its acquire and its end may then be at the
+	//     same instant, and the turn "first" could put the end before the acquire.
 	//   - The interval is longer than an instant. A turn orders only the steps at one instant.
 	if h.Kind == Granted && h.End.From <= h.Acquire.To || during.From < during.To {
 		turn = anyTurn

@@ -21,10 +21,9 @@ type Lease struct {
 	Tokens bool
 }
 
-// A verb says what happens in a step. Lease uses the two verbs of the Lock model, "acquires" and
-// "ends", and also the following ones. Most of these do not stand for an action of a client. They
-// mark the time at which something, such as the end of a hold, becomes possible or impossible.
-// leaseOperations assigns the times.
+// The verbs of the steps that only Lease has, besides "acquires" and "ends". Most of them do not
+// stand for an action of a client. They mark the time at which something, such as the end of a
+// hold, becomes possible or impossible. leaseOperations assigns the times.
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
@@ -54,9 +53,9 @@ const (
 	// endable means that the hold may have ended. It keeps the lock until another hold needs the
 	// lock.
 	endable
-	// lapsed means that the hold is in its Gap: either it was released before the gap, or it lasts
-	// until the end of the gap. Another hold may take the lock, which settles that the release
-	// worked. A report may instead show that it did not, and the hold then becomes certain again.
+	// "lapsed" means that the hold is in its Gap. Either its release worked, or the hold lasts
+	// until the end of the gap. If another hold takes the lock, the release must have worked. If a
+	// report shows that this hold still has the lock, its phase becomes "certain" again.
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
@@ -82,8 +81,8 @@ type leaseState struct {
 	issued  int // how many holds with a known token have been acquired
 }
 
-// step returns the states that can follow s after op, or nil if op is not allowed in s. Only a
-// report can lead to more than one state. The argument earlier is the result of earlierTokens.
+// "step" returns the states that can follow s after op, or nil if op is not allowed in s. Only a
+// report can lead to more than one state. The argument "earlier" is the result of earlierTokens.
 func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	h := op.Hold
 	switch op.verb {
@@ -147,10 +146,10 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			// Explain the report by e, which then still has the lock. That rules out two things:
-			// that a conflicting acquire took effect unnoticed (the phase possible), and that e was
-			// released before its gap (the phase lapsed).
+			// Explain the report by e, which then still has the lock. So no conflicting acquire has
+			// taken effect unnoticed: drop such acquires, which are in the phase "possible".
 			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
+			// If e is in its gap, the report also shows that e's release did not work.
 			next = next.change(e.Hold, lapsed, certain)
 			if slices.Equal(next.entries, s.entries) {
 				// This explanation leaves the state unchanged. It allows every later step that
@@ -162,9 +161,9 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 			first[e.Shared] = e.Hold
 		}
 	}
-	// Of the indeterminate acquires, try only one shared and one exclusive one. Those whose
-	// intervals end first are the best choice, because the others remain available for longer to
-	// explain later reports.
+	// The client may have several indeterminate acquires. In each mode, shared and exclusive, try
+	// only the acquire whose interval ends first. That is the best choice, because the other
+	// acquires remain available for longer to explain later reports.
 	for _, shared := range []bool{true, false} {
 		if h := first[shared]; h != nil {
 			states = append(states, m.acquire(s, h, endable)...)
@@ -226,8 +225,8 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 			smaller = i
 			hasWriter = false
 		}
-		// A reader must follow the last writer with a smaller token, and all holds up to that
-		// token.
+		// Find the last writer whose token is smaller than h's. A reader must follow that writer,
+		// and every hold whose token is not greater than that writer's.
 		earlier[h] = upToWriter
 		if !h.Shared {
 			// A writer must follow all holds with a smaller token.

@@ -1,8 +1,8 @@
 package promises
 
 // This file writes the messages for the violations of lock-linearizability, which
-// linearizability.go finds. A conflict is a set of holds that no sequential lock could have
-// produced, and from which no hold can be left out (see model.Conflict).
+// linearizability.go finds. A conflict is a smallest set of holds that contradict each other: no
+// correct lock could have produced them all (see model.Conflict).
 
 import (
 	"fmt"
@@ -40,8 +40,9 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
-	// Check the conflict again, ignoring tokens. If that finds no conflict, the message blames the
-	// tokens. The message also blames them if this check gives up with an error.
+	// Check the conflict again, ignoring fencing tokens. If the conflict disappears, the order of
+	// the tokens caused it, and the message says so. The message is the same if this check gives up
+	// with an error.
 	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
@@ -110,7 +111,7 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		t.Client, index.Text(t.From), index.Text(t.To), t.Holder(), l.Name, t.Holder())
 	events := []int{t.Began, t.Ended}
 	// Cite the last grant that the named client had received by then, and the release of that grant.
-	// The variable last is the event of that grant, or -1.
+	// "last" is the index of the event at which that grant was made, or -1.
 	last := -1
 	for _, g := range slices.Backward(l.Grants) {
 		if g.Client != t.Holder() || g.Acquire.To > t.To {

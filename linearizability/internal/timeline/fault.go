@@ -59,7 +59,7 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
-		return // only an OpCrash begins a crash, not the event that injects it
+		return // e only injects the crash; the case above records it, from the client's OpCrash
 	}
 	switch {
 	case injected == nil:
@@ -101,10 +101,10 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope
 	return e, healed
 }
 
-// TimesToCheck returns the times at which to compare a wait with its time limit, given the span s
-// of the wait. They are the instant before each fault that began during s, and the end of s.
-// Checking only at the end would let a fault excuse a limit that had been missed before the fault
-// began.
+// TimesToCheck returns the times at which to check whether a wait, which spans s, has exceeded its
+// time limit. These times are the end of s, and the instant before each fault that began during s.
+// If only the end were checked, a fault could excuse a wait that was already too long when the
+// fault began.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	for _, f := range t.Faults {
 		if s.From < f.From && f.From <= s.To {
@@ -155,13 +155,14 @@ func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 }
 
 // Blocked reports whether the acquire of h appears to have been blocked in the server until f
-// ended. That can happen even if f hit another client, for example if that client was paused inside
-// a transaction that the acquire had to wait for. The signs are that the acquire sent no request
-// for a whole request timeout before f ended, and that it was granted soon after f ended.
+// ended. That can happen even if f hit another client. For example, f may have paused that client
+// inside a transaction that the acquire had to wait for.
 func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	// The end of a fault is recorded a little after the fault has really ended.
 	end := f.To - limits.FaultEndSlack(t.RequestTimeout)
+	// A blocked acquire was in progress when f ended, and was granted soon afterwards.
 	waited := h.Acquire.From < end && end <= h.Acquire.To && h.Acquire.To < f.To+t.Expiry
+	// Its client also sent no request for a whole request timeout before f ended.
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
@@ -178,7 +179,11 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
 	}
+	// "gaps" lists the client's pauses and network faults. They count only if they add up to
+	// p.Brief within one ttl, because less than that leaves time to renew.
 	gaps := p.Pauses(client)
+	// "outages" lists the times that count from their very start: long stalls of the host, stalls
+	// of the server, and faults that take the server down.
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
 	for _, f := range p.Faults {
 		if f.OfNetwork() && f.Hits(client) {
@@ -187,16 +192,14 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 			outages = append(outages, f.Span)
 		}
 	}
-	// Pauses and network faults count only if they add up to p.Brief within one ttl, because less
-	// than that leaves time to renew. Outages, stalls of the server and long stalls of the host
-	// count from their start.
 	all := slices.Concat(addingUp(Union(gaps), p.Brief, p.TTL), addingUp(outages, 0, p.TTL))
 	p.interruptions[client] = all
 	return all
 }
 
-// addingUp finds each series of consecutive gaps whose durations add up to the given length. The
-// sum must be reached within the given window, which opens with the first gap of the series.
+// A gap is a span of time in which a client could not renew its lease. addingUp finds each series
+// of consecutive gaps whose durations add up to "length". The sum must be reached within the time
+// "window" from the start of the series' first gap.
 //
 // It returns an interruption for each series. The interruption lasts from the start of the first
 // gap to the end of the last gap. Its field tooLong is the time at which the sum is reached.
