@@ -23,9 +23,10 @@ import (
 //   - a set of responses that no correct lock could have given, in whatever order it handled the
 //     calls. This is not looked for in a semaphore or an application.
 //
-// If there is no conflict, the page shows the first holds. If the clients are replicas of an
-// application, the argument lock is ignored, because an application is treated as having a single
-// lock.
+// If there is no conflict, the page shows the first holds.
+//
+// If the clients are replicas of an application, the argument "lock" is ignored, because an
+// application is treated as having a single lock.
 //
 // Visualize returns an error if h is malformed, if h has no hold of that lock, or if writing fails.
 func Visualize(w io.Writer, p history.Params, h history.Events, lock string) error {
@@ -45,9 +46,9 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	// A question asks whether a correct lock could have granted some holds. Its field model defines
-	// what a correct lock is. There is a question for each kind of conflict, the gravest first. The
-	// page shows the first conflict that is found.
+	// A question asks whether a correct lock could have granted some holds. Its field "model"
+	// defines what a correct lock is. There is a question for each kind of conflict, the gravest
+	// first. The page shows the first conflict that is found.
 	type question struct {
 		model model.Model
 		holds []*model.Hold

@@ -15,18 +15,20 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Inject starts the fault f now. If f is aimed at a request, Inject only arms it, and f fires when
-// that request comes. An instant fault (see faultinfo.Instant) ends as soon as it has fired. Any
-// other fault lasts until the caller calls the returned function end. Further calls of end do
-// nothing. The history shows when the fault fired and when it ended.
+// Inject starts the fault f now. If f is aimed at a request, Inject only arms f, and f fires when
+// that request comes. The history shows when f fired and when it ended.
 //
-// If the function fired is not nil, it is called when the fault fires, and must not block. If the
-// world cannot inject f, the error says why and wraps errors.ErrUnsupported.
+// The fault lasts until the caller calls the returned function "end". Further calls of "end" do
+// nothing. An instant fault (see faultinfo.Instant) ends by itself as soon as it has fired.
+//
+// The function "fired" is called when the fault fires. It may be nil, and must not block.
+//
+// If the world cannot inject f, the error says why and wraps errors.ErrUnsupported.
 func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	// While the fault is active, the variable firing is its index in d.firings. Before and after,
-	// the variable is -1. It is guarded by d.faults.
+	// "firing" is the fault's index in d.firings while the fault is active, and -1 otherwise. It is
+	// guarded by d.faults.
 	firing := -1
-	// The function ended records the end of the fault, if the fault is active.
+	// The function "ended" records the end of the fault, if the fault is active.
 	ended := func() {
 		d.faults.Lock()
 		defer d.faults.Unlock()
@@ -54,10 +56,9 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
-		// A replica may send a request as soon as the call of stop has lifted the fault. The checker
-		// gives the replica a time limit that counts from its first request after the fault. So if the
-		// fault hit a replica, record the end first. That request could otherwise seem to have been sent
-		// during the fault.
+		// If the fault hit a replica, record its end before stop() lifts it. The replica may send a
+		// request at once, and that request must not seem to have been sent during the fault. The
+		// checker counts a time limit from the replica's first request after the fault.
 		if d.subject.Application != nil && f.Target != fault.Store {
 			ended()
 		}
@@ -118,9 +119,9 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		// The fault waits for the Nth request, so its duration counts from when it fires.
 		_ = d.rt.Sleep(armed, deadline-d.Now())
 		until = d.Now() + f.Duration
-		// A fault that drops one message also leaves the connection of an external subject silent.
-		// Ending the fault would reset the connection, which would tell the client that something was
-		// lost. So such a fault stays until the deadline.
+		// After one of its messages is lost, an external subject waits on a silent connection.
+		// Ending the fault would reset that connection, and so tell the client that something was
+		// lost. So keep such a fault until the deadline.
 		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}

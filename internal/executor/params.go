@@ -24,8 +24,8 @@ import (
 // during the run.
 const liveNoticeSlack = 500 * time.Millisecond
 
-// params returns those of the checker's parameters that follow from the scenario and the subject.
-// The argument end is the time that the history covers.
+// The method "params" returns the checker's parameters, as far as they follow from the scenario and
+// the subject. The argument "end" is the length of the history.
 func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
@@ -71,8 +71,8 @@ func (r *Result) allowForFaults() {
 }
 
 // allowForHost adds to r.Params the stalls and the timer delays of the host on which a live run
-// took place. The argument since is the true time at which the history begins. The added times
-// count from then.
+// took place. The argument "since" is the true time at which the history begins. In r.Params, the
+// times of the stalls count from that moment.
 func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
 	p := &r.Params
 	for _, s := range facts.Stalls {
@@ -103,8 +103,8 @@ func (r *Result) allowForVariant() {
 	}
 
 	// The rest of the function tells the checker how long round trips to the store take, and when
-	// the store was out of reach. A probe does not need that, and another run needs it only if the
-	// lock has a promise about round trips.
+	// the store was out of reach. Skip that for a probe, and for a lock that promises nothing about
+	// round trips.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -174,16 +174,14 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 	return history.Interval{Client: f.Target, From: from, To: to}
 }
 
-// untilConnected returns the intervals of p.Disturbed, extended for a subject that opens its own
-// connections. Such a subject has its own timeouts and backoff, so the executor cannot know how
-// long the subject needs to recover. Instead, after each start, close and fault, a client counts as
-// disturbed until it has reached the store. A client has reached the store once it is granted the
-// lock, is told that the lock is held, or renews a lease. An acquire that reaches its wait limit
-// does not count.
+// untilConnected returns the intervals in which the clients of an external subject count as
+// disturbed. Such a subject has its own timeouts and backoff, so the executor cannot know how long
+// a client needs to connect. So each interval of p.Disturbed is extended until the client has
+// reached the store. A client also counts as disturbed while it connects at the start of the run,
+// after a crash, and after a call of its Close method.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
-	// The slice causes lists the intervals after which a client may have to connect. The first
-	// interval is the start of the run, for all clients. The loop below adds an interval for each
-	// crash, and for each call of a client's Close method.
+	// "causes" lists the intervals after which a client may have to connect. The first is the start
+	// of the run, for all clients. The loop below adds each crash and each call of Close.
 	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
 	// responses has, for each client, the times at which it is known to have reached the store.
 	responses := make([][]time.Duration, p.Clients)
@@ -192,6 +190,8 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 		case history.OpCrash, history.OpClose:
 			causes = append(causes, history.Interval{Client: e.Client, From: at, To: at})
 		case history.OpAcquire, history.OpRenew:
+			// A client has reached the store if it is granted the lock, renews a lease, or is told
+			// that the lock is held. An acquire that reaches its wait limit does not count.
 			if e.Phase == history.OK || e.Held && !e.TimedOut {
 				responses[e.Client] = append(responses[e.Client], at)
 			}

@@ -66,9 +66,10 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	// List the intervals in which a client may have been cut off from the store, so that the
 	// checker excuses slow calls in those intervals.
 	//
-	// A subject that uses a lock.Store on a real server needs no such list. Its calls are recorded
-	// with a count of their requests. If the server has recently failed to answer, the count is
-	// left out, and the checker excuses a call without a count.
+	// A live run of a subject that uses a lock.Store needs no such list, because its slow calls are
+	// excused in another way. Each call is normally recorded with the number of its requests. That
+	// number is left out if the server has recently failed to answer, and the checker excuses a
+	// call that lacks the number.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
@@ -108,9 +109,9 @@ func isKeyOf(key, name string) bool {
 	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
-// countFrom makes the times of r's requests and faults count from the start of the result. The two
-// arguments are the true times at which the result starts and ends. A fault that is still active is
-// recorded as ending with the result.
+// countFrom converts the times of r's requests and faults from true time, so that they count from
+// the true time "since". A fault that is still active at the true time "end" is recorded as ending
+// then.
 func (r *Result) countFrom(since, end time.Duration) {
 	// A time of 0 means that something has not happened, such as the reply to a request. So 0 must
 	// stay 0, and no other time may become 0.
@@ -211,9 +212,9 @@ func serverStalls(r *Result, external bool) (h history.Events) {
 		// The interval [from, to] is the time in which the request waited at the server.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !external {
-			// The request was never answered. Every request of a lock.Store needs a reply, so count
-			// this one as having just timed out. That is not done for an external subject, which
-			// may send requests that need no reply.
+			// The request was never answered. Assume that it waited just longer than the timeout,
+			// because every request of a lock.Store needs a reply. An external subject is
+			// different: it may send requests that need no reply.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
 		// If the server answered a later request in that time, a server stall can have begun only

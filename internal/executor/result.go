@@ -20,8 +20,8 @@ type Result struct {
 	// Seeded reports that "locksim run" can reproduce the scenario from the seed and flags alone.
 	// That is not possible if the scenario was shrunk or edited.
 	//
-	// A simulated campaign leaves Seeded false for every run that passed, because finding out the
-	// answer takes time.
+	// Working out Seeded takes time, so a simulated campaign skips that for the runs that passed.
+	// Seeded is false for those runs.
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
@@ -49,10 +49,11 @@ type Result struct {
 	// Requests are the requests that the clients sent to the store, if the run logged them. A run
 	// of an external subject always logs them.
 	//
-	// For a probe, the list covers the whole run, in the order of sending. A probe of an
-	// application keeps only the lock's requests and those that a fault hit. For a random run, the
-	// list has only the last requests before the violation, in the order of their arrival at the
-	// store.
+	// Which requests are kept depends on the kind of run:
+	//   - A probe of a library keeps all requests, in the order of sending.
+	//   - A probe of an application keeps only the lock's requests and those that a fault hit.
+	//   - A random run keeps only the last requests before the violation, in the order of their
+	//     arrival at the store.
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
@@ -101,9 +102,9 @@ type Counters struct {
 	CPUTime time.Duration `json:"CoreTime"`
 }
 
-// Violated returns the violated property that a report should explain, or nil if there is none. It
-// ignores informational properties. If several properties are violated, it returns verdict.Recovery
-// if that is one of them, and otherwise the first.
+// Violated returns the violated property that a report should explain, or nil if there is none.
+// That is verdict.Recovery if it is violated, and otherwise the first violated property.
+// Informational properties are ignored.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {
@@ -111,9 +112,9 @@ func (r *Result) Violated() *verdict.Property {
 		// A report shows the events of the violation, so they must be events of r.History.
 		located := len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History)
 		if p.Verdict == verdict.Violation && !p.Informational && located {
-			// Prefer verdict.Recovery, which limits how long holders may overlap after the store
-			// has lost or changed data. In such a run, the store may be to blame for the other
-			// violations. A violation of verdict.Recovery is the lock's own.
+			// Prefer verdict.Recovery. It is violated only in a run in which the store has lost or
+			// changed data, so the other violations may be the store's fault. Recovery already
+			// allows for such damage, so its violation is the lock's fault.
 			if first == nil || p.Name == verdict.Recovery {
 				first = p
 			}

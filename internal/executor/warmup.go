@@ -33,12 +33,11 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 const warmUpTime = 2 * limits.StartupTime
 
 // WarmUp makes each of the given clients acquire and release a lock of its own, so that the client
-// has connected and loaded its code. If faults are active, outage is the longest time from now for
-// which they may keep a client from the server. Otherwise outage is 0.
+// has connected and loaded its code. The argument "outage" says for how much longer active faults
+// may keep a client from the server. It is 0 if no fault is active.
 //
-// If a client cannot acquire and release its lock, the error wraps ErrSetup; firstTurn tolerates
-// some failed releases. If all clients can, but one of them sent no request through its proxy, the
-// error wraps both ErrSetup and ErrBypassed.
+// If the warm-up of a client fails (see firstTurn), the error wraps ErrSetup. If a client got its
+// lock without sending a request through its proxy, the error wraps ErrBypassed too.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	from := d.Now()
 	// The clients start at the same time and compete for the CPU, so the time limit grows by a
@@ -61,8 +60,8 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 }
 
 // firstTurn completes the warm-up of one client: it waits until the given Acquisition is granted,
-// and then releases the lease. limit bounds each of the two waits. disturbed says that faults may
-// be active, in which case a failed release is not an error.
+// and then releases the lease. The acquire and the release may each take as long as "limit". If
+// "disturbed" is true, faults may be active, so a failed release is not an error.
 //
 // firstTurn makes up to three attempts, because a process is slow while it starts. Even with a
 // correct lock, the first lease may expire, or a request may time out.
@@ -99,8 +98,8 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 // a new lock without waiting. An acquire that waits may retry forever and so hide the store's
 // error, whereas a try returns the error.
 //
-// The result works is true if the try and its release succeeded, so that another attempt is
-// worthwhile.
+// The result "works" is true if the try and its release succeeded. Another attempt at the warm-up
+// is then worthwhile.
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
@@ -110,7 +109,7 @@ func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	d.Until(limits.StartupTime, func() bool { return try.Status().State != Waiting })
 	tryErr := try.Err()
 	works = try.Granted() && try.Release(limits.StartupTime) == nil
-	// Prefer an error that says more than that the lock is held.
+	// Prefer an error other than lock.ErrHeld, because ErrHeld does not say what is wrong.
 	for _, err := range []error{tryErr, err} {
 		if err != nil && !errors.Is(err, lock.ErrHeld) {
 			return works, fmt.Errorf("%s: %w", text, err)

@@ -55,9 +55,11 @@ type Explorer interface {
 	// Adopt counts a run that is already checked, such as a measurement, as a run of its probe. The
 	// probe then need not be played again. Adopt adds the probe to the plan if necessary.
 	Adopt(*executor.Result)
-	// Reset starts the exploration over after a failed measurement. It waits for any runs in progress,
-	// and empties the plan and Facts.Unsupported. It also stops the clients that earlier probes have
-	// left for reuse. It must not be called once a planned probe has a run.
+	// Reset starts the exploration over after a failed measurement. It waits for any runs in
+	// progress, and empties the plan and Facts.Unsupported. It also stops the clients that earlier
+	// probes have left for reuse.
+	//
+	// Reset must not be called once Planned.Ran is true for any probe.
 	Reset()
 
 	// PlayNow plays and checks a.Probe exactly as it is given, with the profile that the probe
@@ -73,8 +75,9 @@ type Explorer interface {
 	// Start queues the selected probes (see Planned.Selected) that still need a run, and returns at
 	// once. The probes run during a later call of Measure, RunWhile, RunAll or RunInBudget.
 	Start()
-	// RunWhile runs the plan for as long as the given function returns true for some planned probe.
-	// That function must return false for a probe that is neither queued nor running.
+	// RunWhile runs the plan for as long as busy() returns true for some planned probe. busy() must
+	// return false for a probe that is neither queued nor running, because RunWhile cannot wait for
+	// such a probe.
 	RunWhile(ctx context.Context, busy func(Planned) bool) error
 	// RunAll runs the plan until every selected probe is decided (see Planned.Decided), and every
 	// finding has been confirmed by the repeated runs that it needs.
@@ -90,9 +93,9 @@ type Explorer interface {
 	// Workers returns how many probes may run side by side, on all hosts together. The argument says
 	// whether the probes start new processes for their clients, or reuse processes.
 	Workers(at executor.Placement) int
-	// RampUp lets many probes start at once. Without it, their number grows gradually. A workload
-	// calls RampUp if its probes put little load on the host, or if its Player itself holds probes
-	// back while the host is busy (see Player.Isolated).
+	// RampUp lets many probes start at once. Without RampUp, the number of running probes grows
+	// gradually. A workload calls RampUp if its probes put little load on the host, or if its
+	// Player itself holds probes back while the host is busy (see Player.Isolated).
 	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)
@@ -149,7 +152,8 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 // so it needs a request to aim at. System calls on files count as requests too.
 //
 // dir is the name by which the user knows the directory that the clients share. ownProcess says
-// whether the lock runs in a process of its own. System calls can be traced only in such a process.
+// whether the lock runs in a process of its own. Without such a process, the system calls of the
+// lock cannot be traced.
 func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess bool) {
 	if len(r.Requests) > 0 || e.Simulated() {
 		return

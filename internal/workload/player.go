@@ -19,8 +19,9 @@ type Player interface {
 	// which has not been checked yet. With an error, the result has what happened until then, or is
 	// nil.
 	//
-	// The result must have an Outcome and a Scenario, like a result of Driver.Record. Its Params
-	// may lack a profile, in which case package explore fills in the probe's profile.
+	// Play must set the result's fields Outcome and Scenario, as Driver.Record does. It need not
+	// put a profile into the field Params. Package explore fills in the probe's profile if there is
+	// none.
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the lane that a probe needs.
 	Lane(script.Probe) Lane
@@ -67,8 +68,8 @@ type Assignment struct {
 	// number of probes that may run beside this one, because a busy host may have spoiled the
 	// earlier runs.
 	Retries int
-	// Samples is 0, unless the purpose of the run is to measure the subject. Such runs are
-	// requested in sets, and Samples is then the number of runs in the set.
+	// Samples is positive only if the run is part of a measurement of the subject. It is then the
+	// number of probes that were passed to Explorer.Measure together.
 	Samples int
 	// TriesSharing turns the assignment into a question: can the clients of different probes share
 	// processes? Play then tries that out instead of playing the probe. It returns no result, and a
@@ -89,8 +90,8 @@ const (
 	ProcessLane
 	// LongLane is for the probes that last for many ttls.
 	LongLane
-	// ServerLane is for the probes that disturb their server, if the player has a second server for
-	// such probes. They run one at a time.
+	// ServerLane is for the probes that disturb the server, for example by restarting it. The lane
+	// is used only if the player has a second server for such probes. They run one at a time.
 	ServerLane
 	// AloneLane is for the probes that take all CPU time, or disturb the server that all probes
 	// share. No probe of another lane runs beside them.

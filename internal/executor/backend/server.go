@@ -106,9 +106,9 @@ type Servers struct {
 	// HostPorts has the address of each server that a client talks to. It is empty if the backend
 	// has no network.
 	HostPorts []string
-	// Directory, if not empty, is a directory in which the locks are kept, instead of on a server.
-	// Each world (see package world) creates a subdirectory in it, which the clients of that world
-	// share.
+	// Directory is set if the backend keeps its locks in files and has no server. It is the
+	// directory for those files. Each live world (see package world) creates a subdirectory in it,
+	// and the clients of that world share the subdirectory.
 	Directory string
 	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
 	Dial func(ctx context.Context, via string) (*Connection, error)
@@ -163,8 +163,8 @@ func Addresses(i Instance, client int) []string {
 	return nil
 }
 
-// Directory returns the directory in which the Instance keeps its locks instead of on a server
-// (Servers.Directory), or "" if there is no such directory.
+// Directory returns the directory of a backend that keeps its locks in files (Servers.Directory).
+// For any other backend it returns "".
 func Directory(i Instance) string {
 	if local, ok := i.(*Servers); ok {
 		return local.Directory

@@ -62,7 +62,7 @@ type Grant struct {
 	// requests counts the store requests of the acquire, and of the renewals that follow it.
 	requests *requestCounter
 
-	// The field read has the values that the holder last read from the protected resource. Only the
+	// "read" has the values that the holder last read from the protected resource. Only the
 	// holder's thread uses this field.
 	read counters
 	// dataWrites counts how often the holder has set the data that is stored with the lock. Only
@@ -83,19 +83,18 @@ type Grant struct {
 // A hold is what has been recorded so far about the time in which a grant is valid. The code that
 // updates it is in hold.go.
 type hold struct {
-	// The field from is the true time at which the hold began, or last resumed after an expiry.
+	// "from" is the true time at which the hold began, or last resumed after an expiry.
 	from time.Duration
-	// The field until is the lease's deadline as of the last poll, on the client's clock.
+	// "until" is the lease's deadline as of the last poll, on the client's clock.
 	until time.Duration
-	// bounded reports that the lease has a deadline. Without a deadline, the field until has no
-	// meaning.
+	// "bounded" reports that the lease has a deadline. Without a deadline, "until" has no meaning.
 	bounded bool
 	// lastPoll is the true time at which the lease's state was last read. For a program's lease, it
 	// is the time of the program's report; see leaseSnapshot.at.
 	lastPoll time.Duration
-	// confirmed keeps Refresh from recording the same answer twice. Refresh asks a program whether
-	// its lease is valid. This field is the start of the last such question that was recorded with
-	// the answer "valid" (subjects.Report.Confirmed).
+	// "confirmed" is the last value of subjects.Report.Confirmed that Refresh has recorded. That
+	// value says when a program last asked its library about the lease and was told "valid".
+	// Refresh keeps the value so that it does not record the same answer twice.
 	confirmed time.Duration
 	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
 	// again.
@@ -124,7 +123,8 @@ type renewalState struct {
 	start time.Duration
 	// requestsBefore is the count in Grant.requests when the first of the running renewals began.
 	requestsBefore int32
-	// reportedAt is the true time of the latest renewal event of a program's lease.
+	// reportedAt is the true time of the latest renewal event in the history. It is used only for a
+	// program's lease.
 	reportedAt time.Duration
 }
 

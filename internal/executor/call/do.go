@@ -18,9 +18,11 @@ import (
 // returned. It must run on a goroutine of the client's runtime, so that a pause or a crash of the
 // client also stops the call.
 //
-// The returned grant is nil, except after a successful downgrade, or a successful acquire without a
-// Body. The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not
-// offer the call.
+// Do returns a grant after a successful acquire or downgrade, and nil otherwise. An acquire with
+// s.Body returns no grant either, because it has already released the lock.
+//
+// The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not offer
+// the call.
 func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// Let the caller cancel a call on a grant, and record the cancellation. For an acquire,
@@ -80,14 +82,17 @@ func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
 
-// The method "change" makes a call that changes the lease of s.Grant: a renewal, a repeated
-// release, a reentry, the release of an inner lease, or a downgrade. A reentry is a second acquire
-// by the holder, and its result is the inner lease. The returned grant is nil, except after a
-// successful downgrade.
+// The method "change" makes one of these calls on the lease of s.Grant:
+//
+//   - OpExtend renews the lease.
+//   - OpRepeat releases the lease once more.
+//   - OpReenter acquires the lock a second time. The result is called the inner lease.
+//   - OpLeave releases the inner lease.
+//   - OpDowngrade turns an exclusive lease into a shared one. Only this call returns a grant.
 func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// A grant has at most one inner lease, so skip the reentry if it has one already. That happens
-	// if the caller canceled an earlier reentry, but that reentry succeeded anyway.
+	// Skip the reentry if the grant already has an inner lease, because a grant can have only one.
+	// That happens if the caller canceled an earlier reentry which succeeded anyway.
 	if s.Op == history.OpReenter && g.inner != nil {
 		return nil, nil
 	}

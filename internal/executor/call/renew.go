@@ -52,8 +52,8 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	})
 }
 
-// recordRenewal finds the grant of l, and calls record(grant) while holding c.mu. It then polls the
-// grant. It does nothing if l has no known grant, or if the client has crashed.
+// recordRenewal finds the grant of l, and passes it to the function "record" while holding c.mu. It
+// then polls the grant. It does nothing if l has no known grant, or if the client has crashed.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
 	// The grant may be unknown, because a lock may begin to renew before its Acquire has returned.
@@ -127,8 +127,8 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	e.Requests = requests
 	e.Background = phase == history.Invoke && g.renewal.manual == 0
 	if r, ok := g.lease.(subjects.Remote); ok {
-		// Use the time that the program has reported, but keep the event after the previous renewal
-		// event and after the beginning of the hold.
+		// Use the time that the program has reported. But keep the history in order: the event must
+		// not come before the previous renewal event, or before the beginning of the hold.
 		g.renewal.reportedAt = max(g.renewal.reportedAt, g.from, g.reportedRenewal(r.Report(), phase))
 		g.c.run.addAt(g.renewal.reportedAt, e)
 		return

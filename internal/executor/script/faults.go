@@ -23,8 +23,8 @@ const (
 	// Stays is the default: the contender acquires the lock, and still holds it when the fault
 	// ends.
 	Stays Reaction = ""
-	// Leaves means that the contender acquires and releases the lock before the fault ends. The
-	// victim then acquires again before it releases its old lease.
+	// Leaves means that the contender acquires and releases the lock before the fault ends. After
+	// the fault, the victim tries the free lock before it releases its stale lease.
 	Leaves Reaction = "leaves"
 	// CutsIn means that the contender tries the lock once, while the victim's request is in flight.
 	// If the try succeeds, the contender keeps the lock until after the fault.
@@ -64,12 +64,13 @@ func (r Reaction) Valid() bool {
 // ContenderLeaves reports whether the contender releases the lock before the fault ends.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
-// These tables say where each kind of fault (fault.Effect) is probed, and with which reactions. They
-// list only the exceptions, so an effect that is added to package fault is probed without a change
-// here. An effect without an entry is probed with the reaction Stays:
+// These tables say where each kind of fault (fault.Effect) is probed, and with which reactions.
+// They list only the exceptions, so an effect that is added to package fault is probed without a
+// change here. By default, an effect is probed with the reaction Stays:
 //
-//   - at each request, if it can fire at a request;
-//   - at the start of StepAcquire, StepHold and StepWaiting, if it can fire at any time.
+//   - An effect that can fire at a request is probed at each request.
+//   - An effect that can fire at any time is probed at the start of StepAcquire, StepHold and
+//     StepWaiting.
 var (
 	// unprobed has the effects that no probe of a library injects.
 	unprobed = []fault.Effect{
@@ -91,9 +92,9 @@ var (
 		fault.LoseRequest:  {Stays, Leaves},
 		fault.ResetRequest: {Stays, Leaves},
 		fault.ErrorReply:   {Stays, Leaves},
-		// RetryReply makes the library send its renewal again. Overlaps is needed because the
-		// repeated renewal can arrive after the release, even if the renewal and the release share a
-		// connection.
+		// RetryReply makes the library send its renewal again. With Overlaps, the victim releases
+		// the lock meanwhile, so the repeated renewal can arrive after the release. That is
+		// possible even if the library sends both on one connection.
 		fault.RetryReply: {Stays, Overlaps},
 		fault.Partition:  {Stays, Tries},
 	}
@@ -109,8 +110,8 @@ var (
 	}
 
 	// inSteps is for faults that begin at the start of a step, and not at a request. It maps an
-	// effect and the name of a step to the reactions. If an effect has an entry, steps that the
-	// entry omits do not get such a fault.
+	// effect and the name of a step to the reactions. An effect that is listed here is probed at
+	// the start of only the steps that are listed for it.
 	inSteps = map[fault.Effect]map[string][]Reaction{
 		fault.Crash:     {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
 		fault.Partition: {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
@@ -204,9 +205,8 @@ func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 		// There is no moment to choose: either the fault is not aimed at a request, or the effect
 		// always fires at the same moment.
 	case r == Tries:
-		// The reaction Tries looks for an overlap around the expiry that the previous renewal has
-		// set. This renewal would postpone that expiry, so the fault must fire before the store
-		// applies it.
+		// Fire before the store applies this renewal. The reaction Tries looks for an overlap at
+		// the moment when the lease expires, and an applied renewal would postpone that moment.
 		f.Moment = fault.Sent
 	default:
 		f.Moment = fault.Applied

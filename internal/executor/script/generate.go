@@ -39,8 +39,8 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
 // suitsBusy reports whether c may follow VerbBusy, which keeps another call of the victim in flight
-// during c. Only a call that thread A makes on the first lock may follow VerbBusy. VerbPass and
-// VerbClose do not count as such calls.
+// during c. The call c must be one that thread A makes on the first lock. That rules out VerbPass,
+// which only lets time pass, and VerbClose, which closes the whole client.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -194,9 +194,10 @@ func (s Sequence) mirror() Sequence {
 
 // redundant reports whether another script tests the same as s, so that s need not be run.
 func (m model) redundant(s Sequence) bool {
-	// The last call may add nothing to the script. VerbBusy only affects the call after it, so it
-	// is useless at the end. VerbPass lets time pass. If leases are renewed, it is useless at the
-	// end too, because every script then ends by holding its remaining leases for just as long.
+	// A script gains nothing from either of these verbs as its last call:
+	//   - VerbBusy only affects the call after it.
+	//   - VerbPass only lets time pass. If leases are renewed, every script ends with such a wait
+	//     anyway.
 	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
@@ -302,11 +303,11 @@ func Sites(a Abilities) (scripts []Sequence) {
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
 			case s.step().Holds() && origin != VerbAcquire:
-				// The victim holds a lease that did not come from a plain acquire. Ignore the
-				// circumstances, and keep one site for each step name and preceding verb. Only
-				// these sites may have a script of more than Depth calls.
+				// The victim holds a lease that did not come from a plain acquire. Keep one site
+				// for each step name and preceding verb, whatever the circumstances.
 				at = site{step: at.step, after: origin}
 			case n > Depth:
+				// Only the sites of the case above may have a script of more than Depth calls.
 				continue
 			case t.call.verb.kind == Reentering:
 				// An inner lease is one that a holder gets by acquiring its lock again. Its release
@@ -332,9 +333,10 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// The abilities of a lock that has every optional call. Sequence.step uses them in place of a real
-// lock's abilities, so that a sequence has the same Step for every lock. Abilities.Threads is not
-// set, so no fault begins in a sequence that uses A2.
+// "everything" has the abilities of a lock with every optional call. Sequence.step uses it in place
+// of a real lock's abilities, so that a sequence has the same Step for every lock.
+//
+// Abilities.Threads is left out, so a sequence that uses A2 has no Step and gets no fault.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that
@@ -367,9 +369,9 @@ func (s Sequence) step() Step {
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
 	case c.Base() == VerbWait:
-		// The fault must be able to fire after the step, because it may be aimed at the reply to a
-		// request that watches the lock. That reply comes only when the lock is released, in
-		// StepEnding.
+		// Keep the fault armed after the step. The fault may be aimed at the reply to a request
+		// that waits for the lock to become free. That reply comes only in StepEnding, when the
+		// lock is released.
 		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
 	case c.Acquires() && t.from.free(c.Shared()):
 		// After a crash, the acquire polls until the crashed client's lease has expired.
@@ -454,8 +456,8 @@ func (s Sequence) Features() (features []string) {
 	return features
 }
 
-// Disturbs reports whether s crashes or closes a client, or delays a request. The victim's process
-// cannot serve another probe after such a sequence.
+// Disturbs reports whether s crashes or closes a client, or delays a request. In a probe with such
+// a sequence, the victim must not use a process that also serves other probes.
 func (s Sequence) Disturbs() bool { return s.has(VerbCrash, VerbClose, VerbBusy) }
 
 // has reports whether s has a call with one of the verbs.

@@ -22,22 +22,22 @@ import (
 )
 
 // Command returns a subject with the given name for a program that speaks the subject protocol
-// (docs/reference/subject-protocol.md). command is the executable and its arguments.
+// (docs/reference/subject-protocol.md). The argument "command" is the executable and its arguments.
 //
 // Command starts the program once to get its description, which includes its capabilities. The
-// returned subject starts the program again to answer two kinds of questions: once for its promises
-// under each new value of the lease settings, and once to find out whether its wall clock can be
-// set.
+// returned subject starts the program again when it is first asked for one of these:
+//
+//   - the lock's promises under lease settings that it has not been asked about before;
+//   - whether the program's wall clock can be offset.
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
 	first, err := describeProgram(ctx, command, defaults, nil, nil)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
-	// The promises depend on the lease settings, so they are fetched for each value of the
-	// settings, and cached in the map known. Subject.Promises cannot return an error, so the first
-	// error is kept in the variable failed, and Program.DescribeErr reports it. mu guards the map
-	// and that variable.
+	// The promises depend on the lease settings, so "known" caches them for each value of the
+	// settings. Subject.Promises cannot return an error, so "failed" keeps the first error for
+	// Program.DescribeErr to report. mu guards both variables.
 	var mu sync.Mutex
 	var failed error
 	known := map[subject.Settings]history.Promises{}
@@ -89,8 +89,8 @@ func (p inspectedProcess) Close() {
 }
 
 // describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
-// exit. env has additional environment variables. If the function inspect is not nil, it is called
-// with the ID of the process before the program is told to exit.
+// exit. env has additional environment variables. If the function "inspect" is not nil, it is
+// called with the ID of the process before the program is told to exit.
 func describeProgram(
 	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(pid int),
 ) (program.Description, error) {

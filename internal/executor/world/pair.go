@@ -96,9 +96,11 @@ func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 }
 
 // commonPromises returns the promises against which a run of two locks is checked. If p and q
-// differ at all, only the basic safety promises remain. These are the number of holders,
-// FencedOnly, Tokens and ShortestLease. The other promises are dropped. They cannot be combined one
-// by one, because the meaning of one may depend on another.
+// differ at all, only the basic safety promises remain: Holders, FencedOnly, Tokens and
+// ShortestLease.
+//
+// Any other promise is dropped even if both locks make it. Its meaning may depend on a second
+// promise, in which the locks differ.
 func commonPromises(p, q history.Promises) history.Promises {
 	if p == q {
 		return p

@@ -21,13 +21,15 @@ import (
 // A World runs clients and injects faults into them. All times in its methods are true times: they
 // count from the creation of the world, and no fault of a client's clock affects them.
 type World interface {
-	// Run starts the clients that are not running, calls main, and returns when main has returned.
-	// The function main directs the run, and no fault affects it. It must block only through the
-	// lock.Runtime that it is given, because the simulator cannot schedule any other kind of wait.
-	// The context of main ends when ctx ends or Fail is called.
+	// Run starts the clients that are not running, calls main(), and returns when main() has
+	// returned. main() directs the run, and no fault affects it. Its context ends when ctx ends or
+	// Fail is called.
+	//
+	// main() must block only through the lock.Runtime that it is given, because the simulator
+	// cannot schedule any other kind of wait.
 	Run(ctx context.Context, main func(context.Context, lock.Runtime)) error
-	// Fail ends the run early, because the subject cannot be tested. The error becomes the cause of
-	// the context of main.
+	// Fail ends the run early, because the subject cannot be tested. It cancels the context that
+	// Run has passed to main(), with the error as the cause.
 	Fail(error)
 	// Now returns the current true time.
 	Now() time.Duration
@@ -75,9 +77,9 @@ type Config struct {
 	Skewed []int
 }
 
-// Log selects what is logged as a request for a lock that uses a Store. It has no effect on an
-// external subject. Such a subject's requests are always logged at its proxies or, if the backend
-// is a directory, by tracing its system calls on files.
+// Log selects what counts as a request in the log. It matters only if the lock uses a Store. The
+// requests of an external subject are always logged at its proxies. If the backend is a directory,
+// that subject's file calls are logged instead.
 type Log int
 
 // The kinds of logs.
@@ -111,14 +113,14 @@ type Machine interface {
 	// the program, which then ends with the machine.
 	Open(subject.Env) (subject.Locker, error)
 	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. The
-	// argument stream names what is being chosen. Each stream is a separate sequence, so that one
+	// argument "stream" names what is being chosen. Each stream is a separate sequence, so that one
 	// kind of choice does not depend on how many choices of another kind were made.
 	Choose(stream string, n uint64) uint64
 	// Access makes a round trip to the resource that the lock protects. f runs when the request
 	// arrives at the resource.
 	Access(ctx context.Context, f func()) error
 	// Watch makes the world call poll() whenever the lease l may have expired or been lost. Each
-	// such call is "a poll". It must record the state of the lease, and return false once that
+	// such call is "a poll". poll() must record the state of the lease, and return false once that
 	// state can no longer change.
 	//
 	// nextExpiry() must return the local time at which the lease will expire, or false if no expiry
@@ -131,14 +133,16 @@ type Machine interface {
 	// TrueAt converts a past reading of the client's clock, such as a timestamp that a program has
 	// reported, to true time.
 	TrueAt(local time.Duration) time.Duration
-	// CertainUntil dates a change of a lease, such as its loss, that happened between two
-	// successive polls (see Watch). The arguments last and now are the true times of the poll
-	// before the change and of the poll after it. The result is the latest true time at which the
-	// lease was certainly unchanged.
+	// CertainUntil returns the latest true time at which a lease was certainly unchanged. The lease
+	// was unchanged at a poll (see Watch) at the time "last", and had changed by the next poll, at
+	// the time "now".
+	//
+	// The simulator polls at the very instant of a change, so it returns "now". The live world may
+	// notice a change late, so it returns "last".
 	CertainUntil(last, now time.Duration) time.Duration
-	// Crash ends the machine, and starts the client again after the given downtime. The machine may
-	// still be running when Crash returns. The caller must therefore block afterwards, so that it
-	// does not act for a client that should be dead.
+	// Crash ends the machine, and starts the client again after the given downtime. Crash may
+	// return before the machine has ended. A goroutine of the client that calls Crash must then
+	// sleep until the machine ends, or it would act for a client that should be dead.
 	Crash(downtime time.Duration)
 }
 
@@ -172,9 +176,12 @@ type Facts struct {
 	Writes []sim.Write
 	// Tampered lists the changes to records that were made by something other than a client.
 	Tampered []sim.Tamper
-	// AmbiguousWrites has the true times of the conditional writes that matched an ambiguous
-	// revision. A store that has lost a write may give that write's revision to another version of
-	// the record. A writer that saw only the lost version can then overwrite the other one.
+	// AmbiguousWrites has the true times at which a client may have overwritten a record that it
+	// never saw, through no fault of its own.
+	//
+	// A client writes on the condition that the record still has the revision (version number) that
+	// the client has read. But a store that has lost a write may use a revision twice. The
+	// condition then holds although the record has changed.
 	AmbiguousWrites []time.Duration
 
 	// Only the live world sets the following fields.

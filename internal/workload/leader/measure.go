@@ -22,8 +22,8 @@ import (
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
-// connection or a schema. It counts from when the replica first asked for the lock or worked. A
-// request that comes after settleTime is assumed to be one that the replica keeps repeating.
+// connection or a schema. The time counts from when the replica first asked for the lock or worked.
+// Any later request is assumed to be one that the replica keeps repeating.
 const settleTime = time.Second
 
 // firstRun is the script of the first run. It starts the victim as the leader and the contender as a
@@ -42,11 +42,11 @@ func (g *group) firstRun() {
 	exited := func() bool { return victim.Status().Exits > 0 }
 	g.Wait(max(leastWatch, g.lease))
 
-	// Wait until both replicas have sent one of the lock's requests after settleTime. Do not expect
-	// that of a standby that waits for a lock which is built into the store, such as an advisory
-	// lock of PostgreSQL. The first request of such a standby may block, so it may never ask again.
-	// The wait ends at once if there is no server, or if the victim has exited.
+	// A standby that waits for a lock which is built into the store may never ask again, because
+	// its first request blocks. An advisory lock of PostgreSQL is an example.
 	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
+	// Wait until both replicas have sent one of the lock's requests after settleTime. A standby
+	// that is queued need not send one.
 	g.Until(longestWatch, func() bool {
 		waits := queued || contender.Status().Asked > since
 		steady := waits && victim.Status().Asked > since
@@ -163,15 +163,15 @@ func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
 	_, last, _ := firstWork(r.History)
-	// The pattern of the lock's requests is not known yet. So IsLockRequest is true for all
-	// requests except work and those, such as pings, that maintain a connection.
+	// Drop the units of work, and the requests that only maintain a connection, such as pings.
+	// IsLockRequest is true for all other requests, because the lock's pattern is not known yet.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
 	// Select the standby's requests. In a service, the most frequent of them should be the lock's
 	// requests.
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
-		// The standby of a job exits and repeats all its start-up requests, and later does the work
-		// itself. So for a job, keep only the requests that ask for an expiry and were sent before
-		// the leader's work ended.
+		// For a job, keep only the requests that ask for an expiry and were sent before the
+		// leader's work ended. The most frequent request would otherwise mislead: a job's standby
+		// may exit and repeat all its start-up requests, and may later run the job itself.
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
 	})
@@ -182,8 +182,8 @@ func (g *group) measureLock(r *executor.Result) {
 	// Take the length of the lease from the last of the leader's lock requests that asks for an
 	// expiry.
 	for _, q := range requests {
-		// Without a pattern, q may set the expiry of some unrelated key. So q then counts only if
-		// the standby has also sent the same operation with an expiry.
+		// If no pattern was found, q may set the expiry of a key that is not the lock. In that
+		// case, trust q only if the standby has also sent the same operation with an expiry.
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
 		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
 		if q.Client == script.Victim && q.Lease > 0 && ofLock {
@@ -198,24 +198,25 @@ func (g *group) measureLock(r *executor.Result) {
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
 // lockPattern returns a regular expression that matches the lock's requests, with any secret
-// masked. The first argument has the requests of both replicas, without their work. The second has
-// those of them that the standby sent. The result is "" if no pattern is found. Every request other
-// than work then counts as one of the lock's requests.
+// masked. "requests" has the requests of both replicas, without their work. "polls" has the
+// standby's part of them.
 //
-// If the application writes Kubernetes Leases, the pattern matches the requests on Leases. If an SQL
-// lock function keeps the standby waiting, the pattern matches the calls of all such functions.
-// Otherwise it matches the requests that contain the lock's name. The name is taken to be the word
-// that the standby sends most often, among the words that the leader sends too.
+// The result is "" if no pattern is found. Every request other than work then counts as one of the
+// lock's requests.
 func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	switch {
 	case len(requests) > 0 && requests[0].File:
 		// A lock may consist of several files, so no single name covers its system calls.
 		return ""
 	case slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }):
+		// The application writes Kubernetes Leases, so match all requests on Leases.
 		return `^(get|create|update|patch|delete) leases `
 	case slices.ContainsFunc(polls, func(q wire.Request) bool { return isKeptWaiting(q) && lockFunction.MatchString(q.Text) }):
+		// An SQL lock function keeps the standby waiting, so match the calls of all such functions.
 		return lockFunction.String()
 	}
+	// Match the requests that contain the lock's name. Take the name to be the word that the
+	// standby sends most often, among the words that the leader sends too.
 	led := map[string]bool{}   // whether the leader has sent a word
 	counts := map[string]int{} // how often the standby has sent a word
 	name := ""                 // the best guess at the lock's name so far
@@ -252,10 +253,11 @@ var (
 	// isName matches a word that may be the name of a lock. It asks for two lower-case letters in a
 	// row, which rules out numbers and the upper-case keywords of SQL and Redis.
 	isName = regexp.MustCompile(`[a-z]{2}`)
-	// remark matches the note in parentheses that the log may put after a request's operation, such
-	// as the request's size or the commands of a Redis script. The note is not a part of the request.
+	// "remark" matches the note in parentheses that the log may put after a request's operation,
+	// such as the request's size or the commands of a Redis script. The note is not a part of the
+	// request.
 	remark = regexp.MustCompile(`^ \([^)]*\)`)
-	// holder matches the identity of the holder in the logged write of a Kubernetes Lease.
+	// "holder" matches the identity of the holder in the logged write of a Kubernetes Lease.
 	holder = regexp.MustCompile(`holder=\S+`)
 )
 
@@ -266,19 +268,19 @@ var (
 func (g *group) explainTwoWorkers(r *executor.Result) error {
 	contender := g.Replicas()[script.Contender]
 	host, _ := os.Hostname() // after an error, host is "" and is not searched for
-	// Find the identity of each replica, which is the name under which it takes the lock. That is
-	// the holder that the replica writes to a Kubernetes Lease. If it writes none, but its requests
-	// contain the host's name, the identity is the host's name.
+	// Find the identity of each replica, which is the name under which the replica takes the lock.
 	identities := [2]string{}
 	for _, q := range r.Requests {
 		if q.Background || g.requests.Attempts(q) {
 			continue
 		}
 		if q.TookEffect() > 0 && q.Lease > 0 {
+			// A write of a Kubernetes Lease has the identity in its field "holder".
 			identities[q.Client] = cmp.Or(holder.FindString(q.Text), identities[q.Client])
 		}
 		isSeparator := func(c rune) bool { return strings.ContainsRune(` ='",`, c) }
 		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, isSeparator), host) {
+			// Failing that, take the host's name for the identity, since the request contains it.
 			identities[q.Client] = cmp.Or(identities[q.Client], host)
 		}
 	}

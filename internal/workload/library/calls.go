@@ -83,10 +83,12 @@ func (p *player) try(client int) *executor.Acquisition {
 	return a
 }
 
-// insist waits until one acquire of the set is granted, or the time runs out. The first argument
-// returns the time that remains. Meanwhile each blocking acquire that fails is repeated, as a user
-// of the library would repeat it. insist returns true if an acquire was granted, or if none is
-// waiting any more. It returns false at once if the player has already halted.
+// insist waits until one acquire of the set is granted, or until the time runs out. left() returns
+// the time that remains. Meanwhile each blocking acquire that fails is repeated, as a user of the
+// library would repeat it.
+//
+// insist returns true if an acquire was granted, or if none is waiting any more. It returns false
+// at once if the player has already halted.
 func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
@@ -108,9 +110,9 @@ func (p *player) awaitGrant(set ...*executor.Acquisition) {
 	}
 }
 
-// awaitTakeover waits until one acquire of the set is granted, for as long as it takes to get the
-// lock from a holder that does not renew. Unlike awaitGrant, it lets the probe go on without a
-// grant, because the holder may rightly have kept the lock.
+// awaitTakeover waits until one acquire of the set is granted, but at most for p.Expiry. That is
+// enough time to get the lock from a holder that does not renew. Unlike awaitGrant, awaitTakeover
+// lets the probe go on without a grant, because the holder may rightly have kept the lock.
 func (p *player) awaitTakeover(set ...*executor.Acquisition) { p.insist(p.Timer(p.Expiry), set...) }
 
 // awaitQueued waits briefly until the acquire has returned, or its requests show that it is waiting
@@ -181,9 +183,9 @@ func (p *player) releaseWithin(limit time.Duration, set ...*executor.Acquisition
 	}
 }
 
-// end cancels the acquire if it is waiting, and releases its lease if it has one. An acquire may
-// need both, because the grant can win the race with the cancellation. The second argument waits
-// for the result, and is called after each of the two calls.
+// The method "end" cancels the acquire if it is waiting, and releases its lease if it has one. An
+// acquire may need both, because the grant can win the race with the cancellation. After each of
+// the two calls, "end" calls finish() to wait for the result.
 func (p *player) end(a *executor.Acquisition, finish func()) {
 	if !p.halted() && waiting(a) {
 		a.Cancel()
@@ -192,12 +194,12 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	if p.halted() || !open(a) {
 		return
 	}
-	// The release is preceded by a query, which asks the holder whether its lease is valid. The
-	// history then shows whether the holder knew of a loss. The query also keeps a release from
-	// being recorded while its process is paused, because a paused process does not answer.
+	// Before the release, ask the holder whether its lease is valid. The history then shows whether
+	// the holder knew of a loss. A paused process does not answer, so the question also delays the
+	// release until a pause is over.
 	//
-	// Leave the query out if the fault is aimed at this step and has not fired yet. The fault is to
-	// hit the nth request of the release, and the query's requests would upset that count.
+	// Do not ask if the fault is aimed at this step and has not fired yet. The fault is to hit the
+	// nth request of the release, and the requests of the question would upset that count.
 	if !p.inFaultStep || p.first.fired() {
 		a.Call(history.OpAsk)
 	}

@@ -15,9 +15,9 @@ import (
 // tooSlow is the reason to skip a probe in which a lease expired before it could be challenged.
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
 
-// challenge lets the observer try the first lock, and release it if it is granted. The arguments
-// are the acquires whose leases should keep the observer out. If one of these leases has expired by
-// then, the try proves nothing, and the probe is marked as skipped.
+// challenge lets the observer try the first lock. If the try is granted, the observer releases the
+// lock. The arguments are the acquires whose leases should keep the observer out. If one of these
+// leases has expired by then, the try proves nothing, and the probe is marked as skipped.
 func (p *player) challenge(holders ...*executor.Acquisition) {
 	p.release(p.try(observer))
 	if !p.halted() && some(p.outlived, holders) {
@@ -51,7 +51,7 @@ func (p *player) challengeAll() {
 	}
 }
 
-// keep tests that the given leases exclude the observer, and then releases them.
+// The method "keep" tests that the given leases exclude the observer, and then releases the leases.
 func (p *player) keep(set ...*executor.Acquisition) {
 	p.challenge(set...)
 	// If the library sends renewals, test that they work: challenge again once a lease that was not
@@ -94,9 +94,9 @@ func (p *player) acquireFor(limit time.Duration) {
 	p.release(a)
 }
 
-// awaitSilence waits until the victim has stopped sending requests for the first lock, or until the
-// checker's limit for that has passed. A library that goes on renewing or polling after its release
-// has leaked a background thread.
+// awaitSilence waits until the victim has stopped sending requests for the first lock. It gives up
+// after p.Silence, which is how long the checker lets such requests go on. A library that goes on
+// renewing or polling after its release has leaked a background thread.
 func (p *player) awaitSilence() {
 	p.sleep(p.gap())
 	p.await(timing.Beyond(p.Silence), p.silent)

@@ -40,14 +40,14 @@ type planner struct {
 	laterRenewals [][]wire.Request
 	// scriptOf maps the name of each step, as in the names of probes, to the script that has the step.
 	scriptOf map[string]string
-	// The user can select probes by name (Exploration.Only). This field keeps the names that may
-	// refer to follow-ups, until the follow-ups are planned.
+	// "followed" has those names from the user's selection (Exploration.Only) that may select
+	// follow-ups. Follow-ups are planned late, so the names are kept until then.
 	followed []string
-	// continued has the outcomes for which continuations have been planned. An outcome is a kind of
-	// fault, together with the state in which that fault has left the clients.
+	// "continued" has the outcomes for which continuations have been planned. An outcome is a kind
+	// of fault, together with the state in which that fault has left the clients.
 	continued map[outcome]bool
-	// covered has the kinds of requests that need no second fault, because faults are planned at them
-	// already. A key is the name of an operation, or a text such as "retry of SET in acquire".
+	// "covered" has the kinds of requests that need no second fault, because faults are planned at
+	// them already. A key is the name of an operation, or a text such as "retry of SET in acquire".
 	covered map[string]bool
 }
 
@@ -140,13 +140,11 @@ func (e *planner) place(ctx context.Context) error {
 // cannotShare begins the note that says why every client has a process of its own.
 const cannotShare = "clients of this adapter cannot share a process, which is slower: "
 
-// discoverLossSignal looks for a loss signal that the subject did not declare. Without such a
-// signal, the checker excuses a holder that still believes in its lease after the lease has ended.
-// If the lock turns out to have the signal, the probes that got this excuse and show no signal are
-// run again.
+// discoverLossSignal looks in the runs so far for a loss signal that the subject did not declare.
+// If it finds one, it adds the signal to the profile.
 //
-// It does nothing if the clients run two different subjects (see Scenario.OtherSubject), because
-// the signal of one subject says nothing about the other.
+// discoverLossSignal does nothing if the clients run two different subjects (see
+// Scenario.OtherSubject), because the signal of one subject says nothing about the other.
 func (e *planner) discoverLossSignal() {
 	told := func(x workload.Planned) bool { return x.Ran() && signalsLoss(x.Result().History) }
 	if e.Profile.LossSignal || e.Scenario.OtherSubject != "" || !slices.ContainsFunc(e.Plan(), told) {
@@ -154,6 +152,8 @@ func (e *planner) discoverLossSignal() {
 	}
 	e.Profile.LossSignal = true
 	for _, x := range e.Plan() {
+		// The checker has excused stale holders, because it assumed that the lock could not tell
+		// them of their loss. Run those probes again, unless their history shows the signal.
 		if x.Is(executor.ProbeLimitation) && !told(x) && workload.Shows(x.Result(), verdict.StaleHolder) {
 			e.Forget(x)
 		}
@@ -185,8 +185,8 @@ func (e *planner) warnOfLongLease() {
 // typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
 const typicalProbes = 600
 
-// estimate returns roughly how long the given number of probes take. The argument workers is how
-// many run side by side.
+// estimate returns roughly how long the given number of probes take. The argument "workers" is how
+// many probes run side by side.
 func estimate(lease time.Duration, probes, workers int) string {
 	return (timing.LibraryProbe(lease) * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }

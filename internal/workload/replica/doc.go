@@ -34,12 +34,15 @@
 // If a run shows that the user's command or flags are wrong, it ends with a set-up error. That error
 // wraps executor.ErrSetup and says what to change.
 //
-// A probe (script.Probe) names a fault, a step and a reaction. The step says where the fault begins:
-// in the step [Server], for example, the fault hits the server and not a replica. The reaction
-// selects what else happens while the fault lasts: with [Terminated], for example, the replica also
-// gets SIGTERM. The code that starts the replicas and injects the fault is called the probe's
-// script. Playing a probe yields a result (executor.Result), which has the history, the requests and
-// a status.
+// A probe (script.Probe) names a fault, a step and a reaction:
+//
+//   - The step says where the fault begins. In the step [Server], for example, the fault hits the
+//     server and not a replica.
+//   - The reaction says what else happens while the fault lasts. With [Terminated], for example, the
+//     replica also gets SIGTERM.
+//
+// The code that starts the replicas and injects the fault is called the probe's script. Playing a
+// probe yields a result (executor.Result), which has the history, the requests and a status.
 //
 // A fault has an effect, such as a crash or a delayed reply. It begins either when the script injects
 // it, or at a later request that the fault's trigger selects. A trigger may be limited to a class of

@@ -56,8 +56,8 @@ type State struct {
 	Started time.Duration
 	// Asked is when the replica last sent one of the lock's requests.
 	Asked time.Duration
-	// Progress is when the replica last did a unit of work or began a task. If a job has finished
-	// its work, its successful exits count too; see worklog.Progress.
+	// Progress is when the replica last did a unit of work or began a task. A job that has nothing
+	// left to do also makes progress by exiting successfully; see worklog.Progress.
 	Progress time.Duration
 }
 
@@ -176,9 +176,11 @@ func (r *Replica) runOnce(ctx context.Context) error {
 	return nil
 }
 
-// launch starts a process. Each line that the process prints is added to the history and to the
-// given lastWords, unless the line is blank or hooks.Line has already recorded it. If the
-// application is no longer wanted, launch returns neither a process nor an error.
+// launch starts a process. If the application is no longer wanted, launch returns neither a process
+// nor an error.
+//
+// Each line that the process prints goes to hooks.Line, which says whether to record the line. If
+// so, and if the line is not blank, it is added to the history and to "said".
 func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -307,9 +309,9 @@ func setupError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", executor.ErrSetup, fmt.Sprintf(format, args...))
 }
 
-// lastOutput returns the last lines that p has printed, for the end of an error message. They have
-// a heading such as "last output of the program", whose last word the caller supplies. The result
-// is "" if p is nil or has printed nothing.
+// lastOutput returns the last lines that p has printed, for the end of an error message. The lines
+// get the heading "last output of the X", where X is the argument "whose". The result is "" if p is
+// nil or has printed nothing.
 func lastOutput(whose string, p *live.Process) string {
 	const shown = 8
 	if p == nil || p.Output() == "" {

@@ -15,8 +15,8 @@
 //   - A hold ([index.Hold]) is a time in which a client considers itself the holder of a lock.
 //   - A blocking acquire waits for the lock. A try is an acquire that is refused if the lock is held.
 //   - A reentry is an acquire by a caller that already holds the lock.
-//   - A fault is brief if it is a network fault that leaves a holder enough time to renew its
-//     lease. A fault has healed when it has ended.
+//   - A brief fault is a network fault that is so short that a holder can still renew its lease.
+//   - A fault has healed when it has ended.
 //   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
 //     graded as a warning (a needless wait or loss) or as a limitation (a failure that the declared
 //     kind of lock cannot prevent).

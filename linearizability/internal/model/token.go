@@ -8,11 +8,10 @@ type tokenState struct {
 	writer   int    // the client of the latest writer
 }
 
-// after returns the state after h is acquired, and whether the token of h is allowed.
+// The method "after" returns the state after h is acquired, and whether the token of h is allowed.
 //
 // A writer's token must be greater than all earlier tokens. A reader's token need only be greater
-// than the tokens of earlier writers, because readers do not exclude each other. The exception is a
-// client that acquires its own lease again.
+// than the tokens of earlier writers, because readers do not exclude each other.
 func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 	// floor is the token that h must exceed.
 	floor := t.greatest
@@ -25,9 +24,10 @@ func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 		// for later holds.
 		token = floor + 1
 	}
-	// A floor that comes from another client's exclusive hold cannot be this client's own token.
+	// If the floor is the token of a writer that is another client, h cannot claim it as its own.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
-	// A client that acquires its own lease again may keep its token, which then equals the floor.
+	// As an exception, a client that acquires its own lease again may keep its token. That token
+	// then equals the floor.
 	kept := h.Reacquired && token == floor && !ofOtherWriter
 	t.greatest = max(t.greatest, token)
 	if !h.Shared {

@@ -32,17 +32,18 @@
 //   - A wait is a blocking acquire, and a try is an acquire that does not wait. An inspect asks who
 //     holds a lock, without acquiring the lock.
 //   - A call is in doubt if its outcome is unknown: its requests may or may not take effect.
-//   - The attempts of a lock are the acquires that failed or are in doubt, and the inspects that
-//     named a holder.
-//   - A delayed request of an acquire may take the lock after the acquire has returned (see
-//     [history.Cleanup]). The index represents that request by a made-up call, a revived attempt.
+//   - An attempt is a call that may tell something about a lock without being granted it. It is an
+//     acquire that failed or is in doubt, or an inspect that named a holder.
+//   - A revived attempt is a call that package index makes up. It stands for a delayed request of an
+//     acquire, which may take the lock after the acquire has returned (see [history.Cleanup]).
 //   - A client is disturbed while it is paused, or while a fault may keep it from the store.
 //   - A fault has healed when it has ended. All faults have healed at the time Params.HealAt.
 //   - A client has a slow link if its round trip to the store, even without faults, is longer than
 //     the promised MaxRoundTrip.
-//   - Tampering is a change of a lock's record in the store by something other than a client. The
-//     record then counts as damaged, until the lock is granted to a writer whose acquire began
-//     after the tampering. An epoch is the time from one tampering to the next.
+//   - Tampering is a change of a lock's record in the store by something other than a client.
+//   - A record is damaged from a tampering until the lock is granted to a writer whose acquire began
+//     after that tampering.
+//   - An epoch is the time from one tampering to the next.
 //
 // # Conventions
 //

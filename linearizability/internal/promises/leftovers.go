@@ -14,8 +14,8 @@ import (
 // do not blame the lock for the delay.
 
 // handOffTrips returns how long the round trips of a hand-off may take, or 0 if the clients' round
-// trips are unknown. The lock promises their number (HandOffRoundTrips). Each is taken to last as
-// long as that of the slowest client, because that client may be next in line.
+// trips are unknown. The promise HandOffRoundTrips says how many round trips a hand-off needs. Each
+// is assumed to be a round trip of the slowest client, because that client may be next in line.
 func handOffTrips(p *history.Params) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
@@ -38,9 +38,9 @@ func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff +
 //
 // The result is index.Never if the client cannot be relied on to withdraw t.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
-	// There is no time limit unless the lock promises both Withdraws and HandOff. Nor is there one for
-	// an acquire that never returned, for a revived attempt, or for an acquire during which the server
-	// was slow.
+	// A withdrawal has a time limit only if the lock promises both Withdraws and HandOff. Even
+	// then, there is none if t never returned, if t is a revived attempt, or if the server was slow
+	// during t (see checker.measured).
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
@@ -76,27 +76,29 @@ type place struct {
 	index.Span
 	// call is the acquire.
 	call *index.Call
-	// The field dead is true if the client may have failed to remove the entry, for example because
-	// it crashed. The other waiters then have to wait until the entry times out.
+	// "dead" is true if the client may have failed to remove the entry, for example because the
+	// client crashed. The other waiters then have to wait until the entry times out.
 	dead bool
 }
 
-// The method places returns the place of each acquire of l. Even a try has a place, because a try
+// The method "places" returns the place of each acquire of l. Even a try has a place, because a try
 // may join the queue after it has lost a race for the lock.
 func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
 	}
 	// gone(t) is the time by which every entry that was in the queue at the time t is gone. That is
-	// when the lock is granted to a writer whose acquire began after t. Without the promise
-	// StrictOrder, a try or a wait with a time limit may jump the queue, so such writers do not
-	// count.
+	// when the lock is granted to a writer whose acquire began after t, because that writer has
+	// queued behind those entries.
+	//
+	// Without the promise StrictOrder, a writer may jump the queue if it only tries, or if it waits
+	// with a time limit. The grant to such a writer then does not count.
 	gone := x.WritersAfter(l, !p.Promises.StrictOrder)
 	disturbances := x.disturbances(p)
 	var all []place
 	for _, k := range l.Acquires {
-		// The variable left is the time by which the acquire has left the queue. That is normally
-		// soon after the call, because leaving the queue takes as long as joining it.
+		// "left" is the time by which the acquire has left the queue. That is normally soon after
+		// the call has ended. Leaving the queue is assumed to take as long as joining it.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
 		dead := slowLink(p, k.Client) || x.unmeasured(k) != index.NotExempt
 		if k.Returned() && k.InDoubt() {

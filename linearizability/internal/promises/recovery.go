@@ -17,10 +17,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// The method recovery checks that mutual exclusion is restored soon after an incident. An incident
-// is a loss of acknowledged writes by the store, or tampering with the lock's record. No lock can
-// prevent a second holder right after an incident. The promise Recovery says for how long that
-// excuse lasts:
+// The method "recovery" checks that mutual exclusion is restored soon after an incident. An
+// incident is a loss of acknowledged writes by the store, or tampering with the lock's record. No
+// lock can prevent a second holder right after an incident. The promise Recovery says for how long
+// that excuse lasts:
 //
 //	            incident
 //	               |<-- Recovery -->|
@@ -52,8 +52,8 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at := incidents[next-1]
 		what := "the store lost writes"
-		// In a probe, l.Tampered also lists faults of the server, such as a lost write. It then does
-		// not show that the record was changed from outside.
+		// An entry of l.Tampered shows a change from outside only if the run is not a probe. In a
+		// probe, the list also has faults of the server, such as a lost write.
 		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
 			what = "the record was changed from outside"
 		}
@@ -114,9 +114,9 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	return slices.Compact(times)
 }
 
-// The method recovered returns the parts of the holds that must not overlap. Overlaps are allowed
-// for the given limit after each incident. Each part lies between the end of that limit and the next
-// incident.
+// The method "recovered" returns the parts of the holds that must not overlap. After each incident,
+// holds may overlap for as long as "limit". So each part lies between the end of that time and the
+// next incident.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
 		from := h.From
@@ -130,7 +130,7 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 				// The hold is empty, or has no part between this incident and the next.
 				continue
 			}
-			// The variable due is when the limit ends. Pauses of the holder and stalls postpone that.
+			// "due" is when the limit ends. Stalls, and pauses of the holder, make it end later.
 			due := x.Deadline(h.Client, incident, limit)
 			// A hold that began before the limit ended is tallied as exempt.
 			switch {

@@ -32,8 +32,8 @@ var exclusionRules = []timeline.Rule{
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
 // linearizability checker Porcupine about the holds as they were recorded. If the holds overlap, it
-// ends each hold at its excuse, and asks again with ExcusingModel. An overlap that remains is a
-// violation, and an overlap that disappears is a limitation.
+// cuts each hold short at the time from which the hold is excused, and asks again. An overlap that
+// remains is a violation, and an overlap that disappears is a limitation.
 func MutualExclusion(p *timeline.Pass) {
 	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
 	for lock := range p.Holds {
@@ -68,7 +68,7 @@ func MutualExclusion(p *timeline.Pass) {
 }
 
 // conflict returns some of the holds that together contradict the model m, or nil if the holds are
-// linearizable. The function end gives the time at which each hold ends. If the search for a
+// linearizable. end(h) must return the time at which the hold h ends. If the search for a
 // linearization gives up, conflict adds an undecided symptom to p.
 func conflict(p *timeline.Pass, m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration) []*index.Hold {
 	found, err := p.Conflict(m, holds, end)
@@ -101,10 +101,11 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
 			holds = append(holds, &implied)
 		} else if k := h.Grant.LastSuccess(history.OpReenter, index.Never); k != nil && endedBefore(h, k) {
-			// The lease had ended, but the reentry succeeded. So the lock claims that the client was the
-			// holder at some instant of the call. To say "at some instant", add a hold whose To is before
-			// its From. For such a hold, timeline.ForModel lets Porcupine choose the instant.
+			// The lease had ended, but the reentry succeeded. So the lock claims that the client
+			// was the holder at some instant of the call. Add a hold for that unknown instant.
 			implied.Acquire = k.Span
+			// From and To are swapped on purpose. If a hold ends before it begins,
+			// timeline.ForModel lets Porcupine choose any instant of its acquire.
 			implied.From, implied.To = k.To, k.From
 			implied.Began = k.Ended
 			implied.Confirmed = k.From
@@ -228,9 +229,11 @@ const lacksCancellation = "a way to cancel work that has already begun"
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
-	// A pause is an excuse only if the replica stops working in time afterwards. Its first request
-	// after the pause lets it learn of its loss, so it must stop within ReplicaNotice of that request.
-	// It must also stop within one ttl of the end of the pause.
+	// A pause is an excuse only if the replica stops working soon afterwards. It must meet two
+	// limits:
+	//   - one ttl from the end of the pause;
+	//   - ReplicaNotice from its first request after the pause, because the reply to that request can
+	//     tell the replica that it has lost the lock.
 	for _, pause := range p.Pauses(h.Client) {
 		asked := p.NextRequest(h.Client, pause.To)
 		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
@@ -303,9 +306,9 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		return s
 	}
 
-	// The replica that began to work first is usually the stale holder. But a fault may have hit the
-	// other replica just before its work. That replica is then taken for the stale holder: it had the
-	// lock first, but the fault delayed its work until its successor had begun.
+	// Take the replica that began to work first for the stale holder. But swap the two if a fault
+	// hit the other replica just before its work. That replica may have had the lock first, and the
+	// fault may have delayed its work until its successor had begun.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
@@ -357,9 +360,9 @@ func tokensRise(p *timeline.Pass) {
 	}
 }
 
-// checkTokens reports a symptom if the tokens of the holds do not rise. If the argument lacks is
-// empty, the symptom is a violation. Otherwise the symptom is a limitation, and the argument names
-// what the lock would need to avoid it.
+// checkTokens reports a symptom if the tokens of the holds do not rise. If the argument "lacks" is
+// empty, the symptom is a violation. Otherwise the symptom is a limitation, and "lacks" names what
+// the lock would need to avoid it.
 func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 	m := ExcusingModel(p)
 	m.Tokens = true
@@ -416,11 +419,11 @@ func noStaleRenewal(p *timeline.Pass) {
 	}
 }
 
-// mayHaveRegained reports whether the lock's record may, by the given time, again show the client of
-// h as the holder. That is so if the client has acquired or reentered the lock in the meantime, or
-// after tampering in a random run.
+// mayHaveRegained reports whether the lock's record may, by the given time, again show the client
+// of h as the holder.
 func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
+	// The client may have acquired or reentered the lock in the meantime.
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
 	// In a random run, a change of the record from outside may have put an older record back.
 	restored := g.Lock.NextTamper(h.From) <= at && !p.IsProbe()
