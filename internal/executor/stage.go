@@ -50,9 +50,10 @@ func (n *notifier) signal(ctx context.Context) context.Context {
 	return n.next
 }
 
-// A Task is a function that runs on a goroutine of a client, and is unrelated to the tasks of an
-// application. A fault that pauses or kills the client does the same to the Task. The Task's
-// context ends when the client's process ends.
+// A Task is a function that runs on a goroutine of a client. The Task is paused and killed together
+// with the client, and its context ends when the client's process ends.
+//
+// This type has nothing to do with the tasks of an application.
 type Task func(context.Context, *call.Client)
 
 // A stage is a world with its clients. Runs are played on it one after another, which lets a Lab
@@ -105,9 +106,8 @@ func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *st
 	return st, nil
 }
 
-// play starts the clients that are not running, warms up those in s.cold, and runs the generator. It
-// skips the warm-up if spec.Cold is set. It calls the function ready after the warm-up, even if the
-// warm-up has failed. Driver.NewLock numbers its locks with the counter in the third argument.
+// play starts the clients that are not running, warms up those in s.cold, and runs the generator.
+// Driver.NewLock uses the counter "names" to number its locks.
 func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error
@@ -117,6 +117,7 @@ func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, rea
 		if !spec.Cold {
 			played = d.WarmUp(0, s.cold...)
 		}
+		// Call "ready" even if the warm-up was skipped or has failed.
 		ready()
 		if played == nil {
 			played = spec.Play(d)

@@ -5,9 +5,9 @@ package verdict
 // that it has declared, the kind is the name of that property, such as "fairness".
 type SymptomKind string
 
-// The kinds of symptoms that every lock is checked for. A loss signal is the notification by which
-// a lock tells its holder that the lease is lost. A client is undisturbed if no fault has hit it. A
-// replica is a running copy of an application that uses the lock.
+// The kinds of symptoms that every lock is checked for. A loss signal is the notification by which a
+// lock tells its holder that the lease is lost. A client is undisturbed if no fault or pause hinders
+// it at the time. A replica is a running copy of an application that uses the lock.
 const (
 	// TwoHolders means that more clients held the lock than it allows.
 	TwoHolders SymptomKind = "two-holders"
@@ -17,9 +17,9 @@ const (
 	// NeverTold means that a holder got no loss signal after another client had taken over and the
 	// faults had healed, although the lock offers such a signal.
 	NeverTold SymptomKind = "never-told"
-	// ToldLate means that a former holder still believed that it had the lock, and had no loss
-	// signal, for more than about one ttl after another client had taken over. Time in which the
-	// former holder was paused does not count.
+	// ToldLate means that a former holder learned too late that it had lost the lock. It still
+	// believed that it had the lock more than about one ttl after another client had taken over. Time
+	// in which the former holder was paused does not count.
 	ToldLate SymptomKind = "told-late"
 	// StaleToken means that a former holder, whose lease has ended, has a fencing token at least as
 	// great as the current holder's. A resource then cannot reject the former holder.
@@ -54,8 +54,8 @@ const (
 	CallFails SymptomKind = "call-fails"
 	// RequestsContinue means that a client kept sending requests for a lock that it had given up.
 	RequestsContinue SymptomKind = "requests-continue"
-	// ShortLease means that the lock of a crashed holder was granted again well before the holder's
-	// lease, of the declared length, could have expired.
+	// ShortLease means that a lease was much shorter than the lock declares: after its holder had
+	// crashed, another client was granted the lock too soon.
 	ShortLease SymptomKind = "short-lease"
 	// StaleRenewal means that a renewal succeeded after another client had held the lock.
 	StaleRenewal SymptomKind = "stale-renewal"

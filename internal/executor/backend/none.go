@@ -10,9 +10,8 @@ import (
 // such as file locks. The clients share a temporary directory, which they find in
 // subject.Server.Directory.
 //
-// If the host can trace the system calls of a client's process, the system calls on that directory
-// count as the client's requests, and faults can be aimed at them. Otherwise faults can act only on
-// processes and clocks.
+// Faults can act on processes and clocks. If the host can trace system calls, faults can also be
+// aimed at a client's system calls on that directory, which then count as the client's requests.
 func None() Kind {
 	return Kind{
 		Name:    "none",

@@ -132,10 +132,11 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 // client's locker has already released the lease.
 var ErrReleasedByClose = errors.New("closing the client has released the lease")
 
-// beginAcquire records the invoke of an acquire, and prepares the call without making it. It
-// returns nil if the client has no locker because a close is in progress. Otherwise the result's
-// cleanup function must be called when the acquire has returned. Nothing is recorded if the result
-// is nil or the client has crashed.
+// beginAcquire records the invoke of an acquire, and prepares the call without making it. The caller
+// must call the result's cleanup function when the acquire has returned.
+//
+// While a close is in progress, the client has no locker. beginAcquire then records nothing, and
+// returns nil.
 func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	c := t.c
 	a := &acquireCall{t: t, options: s.Options, event: history.Event{Client: c.index, Lock: s.Lock, Op: history.OpAcquire}}
@@ -165,29 +166,25 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	return a
 }
 
-// allowGivingUp sets a.ctx and a.cleanup, and arranges for the ways in which the caller can give up
-// on the acquire. In each case the history gets an OpGiveUp event.
-//
-//   - If s.Began is set, it receives a function with which the caller can cancel a.ctx at any time.
-//   - After s.GiveUpAfter, a timer cancels a.ctx. With s.GiveUpAtWrite, the timer may fire sooner.
-//   - After s.WaitLimit, the lock should return by itself. Not every lock supports a wait limit, so
-//     the timer also cancels a.ctx, but only after a further Settings.RequestTimeout.
-//
-// The timer never cancels the context of a call with a Body. The locker's Do method uses that
-// context for the whole hold, so canceling it would end the lease while Body runs.
+// allowGivingUp sets a.ctx and a.cleanup, and arranges for the caller to give up on the acquire in
+// the ways that s asks for. To give up is to record an OpGiveUp event and, usually, to cancel a.ctx.
 func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
 	a.ctx = ctx
 	a.cleanup = cancel
 	giveUp := func() { c.locked(func() { a.giveUp(c.run.now()) }) }
+	// s.Began receives a function with which the caller can give up at any time.
 	if s.Began != nil {
 		s.Began(func() {
 			giveUp()
 			cancel()
 		})
 	}
+	// A timer gives up after s.WaitLimit or s.GiveUpAfter.
 	after := cmp.Or(s.WaitLimit, s.GiveUpAfter)
+	// The timer must not cancel a call with a Body. The locker's Do method uses a.ctx for the whole
+	// hold, so canceling a.ctx would end the lease while Body runs.
 	cancels := s.Body == nil
 	if after == 0 {
 		return
@@ -205,6 +202,8 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 			return // the call has returned or was canceled
 		}
 		giveUp()
+		// At a wait limit, the lock should return by itself. Not every lock supports wait limits, so
+		// cancel the call if it has not returned after a further RequestTimeout.
 		if cancels && (a.options.WaitLimit == 0 || c.rt.Sleep(ctx, c.env.Settings.RequestTimeout) == nil) {
 			cancel()
 		}
@@ -285,9 +284,9 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.add(e)
-		// Later polls ignore any state of the lease from before g.lastPoll. Leave that field unset
-		// for a program's lease (subjects.Remote), because the program wrote its first report
-		// before g.from, and that report must not be ignored.
+		// Polls ignore any state of the lease that is older than g.lastPoll. A program wrote its first
+		// report before the grant was recorded here. So leave g.lastPoll unset for a program's lease,
+		// or that report would be ignored.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -315,8 +314,8 @@ func (a *acquireCall) failed(err error) {
 	e.Detail = err.Error()
 	e.Refused = a.requests.refused.Load()
 	e.Requests = a.requests.sent()
-	// e.Refused means that the store rejected a request, not that the lock was held. A program's
-	// requests bypass a.requests, so only the program's error can show such a rejection.
+	// e.Refused means that the store rejected a request. a.requests does not see the requests of a
+	// program, so look at the program's error instead.
 	if c.run.subject.Program != nil {
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}

@@ -20,7 +20,7 @@ type Run struct {
 	fail func(error)
 	// resource is what holders read and write under the lock.
 	resource *resource
-	// health tracks since when a real server has responded to every request.
+	// health records how long ago a real server last failed to respond to a request.
 	health serverHealth
 	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
 	// needs no mutex, because the simulator runs one goroutine at a time.
@@ -64,7 +64,7 @@ func (r *Run) Promises() history.Promises { return r.promises }
 func (r *Run) Note(e history.Event) {
 	switch {
 	case e.Op.OfProbe() && e.Op != history.OpFault && !r.scenario.Kind.IsProbe():
-		// OfProbe includes OpFault, but every kind of run records its faults.
+		// Drop the event. The case leaves out OpFault, because every kind of run records its faults.
 	case e.At == 0:
 		r.add(e)
 	default:

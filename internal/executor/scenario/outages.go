@@ -67,8 +67,9 @@ func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	r := sim.NewRandom(s.Seed)
 	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
-		// After the fault, the store gets a request from every client at once, and needs the time
-		// s.Backlog() to serve them all. The fault and that time together must stay below p.MaxOutage.
+		// When the fault ends, the store gets a request from every client at once, and needs
+		// s.Backlog() to serve them all. That wait prolongs the outage, so subtract it. The whole
+		// outage then takes at most 90% of p.MaxOutage.
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
 			plan = append(plan, fault.Fault{

@@ -14,8 +14,8 @@ import (
 // Behavior may override these settings.
 //
 // All fields of type uint64 are probabilities per mille: 0 means never, and 1000 means always. A
-// choice that needs a promise or an optional method is made only if the lock has that promise or
-// method.
+// probability has no effect if the lock lacks the promise or the method that it needs. For example,
+// Do has no effect if the lock has no Do method.
 type Workload struct {
 	// HoldMax is the longest time for which a client holds the lock in an ordinary turn. The actual
 	// time is drawn for each turn.

@@ -28,9 +28,9 @@ const (
 	StepIdle = "idle"
 	// StepEnding releases the leases that remain after the last call of a sequence.
 	StepEnding = "ending"
-	// StepContinue comes before the calls of a continuation, and makes sure that no lease ends by
-	// accident during those calls. For example, it waits until the fault can no longer make the
-	// victim's session with the store expire.
+	// StepContinue comes before the calls of a continuation. It makes sure that only those calls can
+	// change the state of the lock. For example, it waits for any delayed expiry that the fault may
+	// still cause.
 	StepContinue = "continue"
 	// StepRetry is a new acquire by a victim whose lease has ended without a release.
 	StepRetry = "retry"
@@ -55,17 +55,17 @@ type Step struct {
 	// depends on how long the step lasts, so only the first few requests of each operation, such as
 	// GET or SET, are probed.
 	Repeats bool
-	// Secondary is set if the step mostly sends requests that other steps send too, so that fewer
-	// probes are needed. A request is then not probed if an earlier step with the same CallKind
-	// sends the same operation, such as GET.
+	// Secondary is set if most requests of the step also occur in other steps. To save probes, the
+	// planner then skips an operation, such as GET, that it has already covered in a step with the
+	// same CallKind.
 	Secondary bool
 	// StaysArmed is set if a fault that has not fired by the end of the step may still fire in
 	// StepEnding.
 	StaysArmed bool
 }
 
-// Holds reports whether the victim makes no call in the step, and only holds its lease. The
-// victim's requests are then the library's background renewals.
+// Holds reports whether the victim only holds its lease in the step, while the library renews the
+// lease in the background.
 func (s Step) Holds() bool { return s.Call == Renewing && s.Repeats }
 
 // CallKind is the kind of call that a step makes. It decides which faults are injected in the step,

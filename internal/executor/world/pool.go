@@ -26,22 +26,23 @@ type pool struct {
 // A lane is the key by which the pool chooses a process for a client. Only clients with equal lanes
 // share a process.
 //
-// Clients that compete for one lock are always in different lanes. A lock's code may keep state for
-// a whole process, so in one process they would not behave as they do on separate hosts.
+// Clients that compete for one lock are always in different lanes. A lock's code may have global
+// state. Two competitors in one process would share that state, which clients on separate hosts
+// cannot do.
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// The field successor makes client 0, the victim of a probe, alternate between two lanes. A crash
-	// of a client does not kill a shared process, and so may leave state behind in it. The field flips
-	// at each restart, so that the new incarnation does not find that state.
+	// The field "successor" flips at each restart of client 0, the victim of a probe, so that the
+	// client moves to another process. The old process survives the client's crash, and may still
+	// have state that a real crash would have destroyed.
 	successor bool
 	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
 	// affect every client in the process, so the process hosts only one client at a time.
 	alone bool
 	// fakeClock is set if the process needs a wall clock that can be set.
 	fakeClock bool
-	// probe is the name of the probe that the client will run. It is not part of the key: pool.join
-	// only adds the name to sharedProcess.served.
+	// The field "probe" is the name of the probe that the client will run, for sharedProcess.served.
+	// pool.join clears the field before it compares lanes.
 	probe string
 }
 
@@ -54,7 +55,7 @@ type sharedProcess struct {
 	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
 	// under libfaketime.
 	wall *faketime.Clock
-	// stalls measures when the host fails to run the process.
+	// The field "stalls" measures the times in which the operating system did not run the process.
 	stalls *stall.Monitor
 
 	// pool.mu guards the following fields.

@@ -53,9 +53,9 @@ func (c FailoverConfig) validateApplication() error {
 	)
 }
 
-// applicationFuncs returns two functions of the workload of the given kind. The first plays a
-// probe. The second makes a run in which a replica crashes, and adds what it measures to the
-// profile.
+// applicationFuncs returns two functions from package leader or package tasks, depending on the kind
+// of run. The first plays a probe. The second crashes a replica in a run of its own, and adds the
+// measured times to the profile.
 func (c FailoverConfig) applicationFuncs(
 	ctx context.Context, kind history.Kind, l *replica.Limiter,
 ) (replica.PlayFunc, replica.CrashFunc) {
@@ -146,7 +146,7 @@ func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effec
 	if len(c.Failures) > 0 {
 		return c.Failures
 	}
-	// A partition makes sense only if the replicas were seen to send requests.
+	// Leave out the partition if the replicas sent no requests, because it would have no effect.
 	return []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 }
 
@@ -186,9 +186,9 @@ func (t *tally) addRedelivery(r *executor.Result) {
 }
 
 // addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
-// from the failed replica's last work until another replica works, or finds that the job is already
-// done (see worklog.Progress). If no other replica does either, the trial gives no sample and is
-// counted as stuck.
+// from the failed replica's last work until another replica makes progress, which usually means that
+// it works (see worklog.Progress). If no other replica makes progress, the trial gives no sample and
+// is counted as stuck.
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
 	advances := worklog.Progress(r.Params.Profile.Work)

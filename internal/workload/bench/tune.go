@@ -49,17 +49,15 @@ type Use struct {
 	Name string
 	// Settings is the configuration for this use, as text that the user can paste.
 	Settings string
-	// Reserve is how much sooner this use gives up during an outage than the lock itself does. A
-	// use may give up sooner because it renews less often, or because it stops its work before the
-	// lease ends. Tune subtracts Reserve from the outage that the lock survives.
+	// Reserve is the time by which this use shortens the outage that a holder survives. For example,
+	// a use may renew less often than the lock alone does, or stop its work before the lease ends.
 	Reserve time.Duration
 }
 
 const (
-	// marginPercent is the safety margin between the measurements and the advice. If the slowest
-	// failover took 10s, the advice says 11s. If a holder survived an outage of 11s, the advice
-	// says 10s. The margin covers what a few trials can miss, such as a badly timed retry or a
-	// slower takeover.
+	// marginPercent is the safety margin by which the advice is more cautious than the measurements.
+	// For example, if the slowest failover took 10s, the advice says 11s. The margin covers what a
+	// few trials can miss, such as a badly timed retry.
 	marginPercent = 10
 	// DefaultMaxFailover is the longest acceptable failover if the user gives neither needs nor
 	// ttls. It is short enough for Tune to finish within two minutes.
@@ -71,10 +69,10 @@ const (
 	// maxGuesses is the greatest number of predicted ttls that Tune measures for one renewal
 	// interval.
 	maxGuesses = 4
-	// finalOutages is how often the final trial injects each kind of outage if the user has set
-	// Needs.Survive. Many repetitions are needed because survival is a matter of chance for a lock
-	// with random retry delays. A lock that fails one outage in five survives all 16 with a
-	// probability of 3%.
+	// finalOutages is the number of outages of each kind in the final trial, if the user has set
+	// Needs.Survive. Many are needed, because survival is a matter of chance for a lock with random
+	// retry delays. A lock that fails one outage in five survives all 16 with a probability of only
+	// 3%.
 	finalOutages = 16
 )
 
@@ -215,10 +213,10 @@ type tuner struct {
 	c TuneConfig
 	// measured has all settings that have been measured, for all renewal intervals.
 	measured series
-	// marked is the setting whose cell gets the remark result.Advised, result.Nearest or
-	// result.Refuted. It is nil if there is no such setting.
+	// The field "marked" is the setting that the result singles out with a remark, or nil.
 	marked *setting
-	// remark is the Remark for the cell of the marked setting, such as result.Advised.
+	// The field "remark" is the text of that remark: result.Advised, result.Nearest or
+	// result.Refuted.
 	remark string
 	// lastRound records for how long the host stalled in the latest round of the final trial. If
 	// that round refutes a setting, the stalls may be to blame.
@@ -251,10 +249,9 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 		if err := m.checkTTL(t.c.Target); err != nil {
 			return err
 		}
-		// If r is not among the configured intervals, it is the shorter one that Tune has added
-		// (see frequentDivisor). If the holder still renews only about three times per ttl, the
-		// lock ignores r. Further ttls would then only repeat the measurements with the default
-		// interval.
+		// Stop early if Tune itself has added r to get more frequent renewals (see frequentDivisor),
+		// but the holder still renews only about three times per ttl. The lock then ignores r, so
+		// further ttls would only repeat the measurements with the default interval.
 		repeats := !slices.Contains(t.c.Renewals, r) && s.actualRenew() >= s.ttl/(defaultDivisor+1)
 		next := m.guess(t.c, r, s)
 		if next > 0 && len(t.c.TTLs) == 0 && len(m) <= maxGuesses && !repeats {
@@ -269,8 +266,8 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 // got its lock, because the lock then seems to ignore its ttl.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
-	// After the loop, known is the setting that was measured last, or nil if there is none.
-	// session.prepare uses it to skip tests whose outcome is the same for all settings.
+	// If the loop finds no match, it leaves in "known" the setting that was measured last, or nil.
+	// Given such a setting, session.prepare skips the tests that do not depend on the setting.
 	var known *setting
 	for _, known = range t.measured {
 		if known.ttl == set.ttl && known.renew == set.renew {
@@ -280,7 +277,8 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if t.c.Uses != nil {
 		set.uses = t.c.Uses(set.ttl, set.renew)
 	}
-	// need is the outage that the lock itself must survive for the advice to meet Needs.Survive.
+	// The variable "need" is the outage that the lock must survive in the trials. It is longer than
+	// Needs.Survive, because the advice deducts the margin and the Use.Reserve from what is measured.
 	var need time.Duration
 	if t.Needs.Survive > 0 {
 		need = withMargin(t.Needs.Survive) + set.reserve()
@@ -294,7 +292,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 			return err
 		}
 		defer end()
-		// If clock skew breaks the lock, extra rounds narrow down how much skew it takes.
+		// If clock skew has broken the lock, run extra rounds to find the smallest skew that does so.
 		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
 			target.progress("ttl %s, round %d", s.TTL, round+1)
 			err = s.runRound(set, s.searchTrials(set, round, need))
@@ -313,10 +311,9 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	return set, err
 }
 
-// confirm runs the final trial of a setting. With new clients, it measures failovers again, and
-// injects outages of the length that the advice says a holder survives. It returns "" if both the
-// failover time and the length of outage are confirmed, and otherwise describes the figure that was
-// refuted.
+// confirm runs the final trial of a setting, with new clients. The trial tests the two figures that
+// the advice will state: the failover time, and the longest outage that a holder survives. confirm
+// returns "" if both are confirmed, and otherwise describes the figure that was refuted.
 func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, err error) {
 	target := t.c.with(set.ttl, Renewal{Every: set.renew})
 	// The trial runs the lock itself, and not its uses. A use gives up earlier than the lock does
@@ -377,23 +374,23 @@ func (m series) broken() bool {
 	return slices.ContainsFunc(m, func(s *setting) bool { return s.undisturbed.overlaps > 0 })
 }
 
-// checkTTL returns an error if the failover times show that the lock does not use the ttl that it
-// is given. Choosing a ttl for such a lock would be pointless. It returns nil if m is broken, or if
-// the failover time of the first or the last setting is unknown.
+// checkTTL returns an error if the failover times show that the lock does not use the ttl that it is
+// given. Choosing a ttl for such a lock would be pointless.
 func (m series) checkTTL(t Target) error {
 	first, last := m[0], m[len(m)-1]
 	short, long := first.slowest(), last.slowest()
 	var evidence string
 	switch {
 	case m.broken() || short < 0 || long < 0:
+		// There is nothing to judge: mutual exclusion has failed, or a failover time is unknown.
 		return nil
 	case first.renews && first.silent && short > 2*first.ttl:
-		// The holder kept its lock for twice the ttl with at most one request. A failover also took
-		// more than twice the ttl. So the real lease is much longer than the ttl.
+		// The lock counts as renewing, yet a holder sent at most one request in two ttls. A
+		// failover also took more than two ttls. So the real lease is much longer than the ttl.
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
 	case long < last.ttl/2 && last.partition().skipped == nil:
-		// Failover is too fast for the ttl. That is evidence only if a partition could be injected.
-		// Without a partition, the holder is just crashed, which closes its connections and rightly
+		// Failover is too fast for the ttl. That is evidence only if the holder was cut off by a
+		// partition before it crashed. A crash alone closes the holder's connections, which rightly
 		// frees some kinds of lock at once.
 		evidence = fmt.Sprintf("only %s with ttl %s", duration(long), last.ttl)
 	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3:
@@ -443,12 +440,12 @@ func (s *setting) meets(n result.Needs) bool {
 	return s.fastEnough(n) && (n.Survive == 0 || s.survives >= n.Survive)
 }
 
-// worthRenewingMore reports whether Tune should try more frequent renewals, which let a holder
-// survive a longer outage. That can help only if the user has set Needs.Survive, and no setting
-// meets the needs yet. The survivable outage must also be known, and the lock must not be broken
-// (see series.broken).
+// worthRenewingMore reports whether Tune should try more frequent renewals. They let a holder
+// survive a longer outage, so they can help only if the user has set Needs.Survive and no setting
+// meets the needs yet.
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
+	// Do not try if the outage that a holder survives is unknown, or if mutual exclusion has failed.
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()
 }
 

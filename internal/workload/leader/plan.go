@@ -42,8 +42,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays a run in which the leader
-// crashes, stores the time of the takeover in m, and returns the run. If there was no takeover, it
-// sets m.Permanent, and stores the length of a lease as that time.
+// crashes, stores in m how long the takeover took, and returns the run.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -67,6 +66,8 @@ func MeasureCrash(
 			*m = later
 		}
 	}
+	// If there was no takeover, the lock counts as permanent, and the length of a lease stands in for
+	// the time of a takeover.
 	m.Takeover = cmp.Or(takeover, max(s.TTL, m.Lease))
 	m.Permanent = takeover == 0
 	m.Lease = cmp.Or(m.Lease, m.Takeover)
@@ -97,10 +98,11 @@ func crashLeader(
 	return crash, takeover, err
 }
 
-// measureTakeover returns the time from the victim's last request until another replica made
-// progress, or 0 if none did. That request is taken to be the victim's last renewal of its lease.
+// measureTakeover returns how long a takeover took, or 0 if there was none. The time begins at the
+// victim's last request, which is taken to be the last renewal of its lease. It ends when another
+// replica makes progress, which usually means that it works (see worklog.Progress).
 //
-// The result crashed is true only if the victim was killed while it was still the leader.
+// The second result is true only if the victim was killed while it was still the leader.
 func measureTakeover(work history.Work, h history.Events) (takeover scenario.Duration, crashed bool) {
 	var renewed int64
 	advances := worklog.Progress(work)
@@ -129,8 +131,8 @@ func (e *planner) planFaults() {
 	calm := e.Calm
 	starting, leading, waiting := splitRequests(calm)
 	work := e.Profile.Work
-	// A job sends only a few requests before it exits. So each request during its work gets probes of
-	// its own, as each request of its start does.
+	// A job sends only a few requests before it exits. So there is time to probe all of them, and not
+	// only those that it sends before its work begins.
 	if work.Job {
 		starting = append(starting, leading...)
 	}
@@ -162,9 +164,8 @@ const (
 	// maxStartSites limits how many requests get probes of their own, among those that a replica
 	// sends when it starts or takes over.
 	maxStartSites = 16
-	// maxRepeats is how many of those requests may have the same operation. The second request with
-	// an operation may serve another purpose than the first, but later requests are most likely
-	// polls.
+	// maxRepeats is how many of those requests may have the same operation, such as GET. A second GET
+	// may have another purpose than the first, but later ones are most likely polls.
 	maxRepeats = 2
 )
 
@@ -181,8 +182,8 @@ func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 			break
 		}
 		texts[q.Text]++
-		// The same few system calls, such as open, are used on all files. So maxRepeats does not
-		// apply to a system call whose text, which includes the file's name, is new.
+		// The same few system calls, such as open, are used on all files. So maxRepeats does not apply
+		// the first time that the text of a system call occurs. The text includes the file's name.
 		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1
 		if q.Answered > 0 && novel {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
@@ -252,7 +253,8 @@ func (e *planner) noteLease(calm *executor.Result) {
 	m := e.Profile
 	p := calm.Params
 	declared := e.Subject.Application.TTL
-	// A lease that the requests state overrides --ttl. Say so if the two differ.
+	// If the requests state the length of the lease, that length overrides --ttl. Tell the user if
+	// the two differ.
 	if m.Deadline && declared > 0 && declared != m.Lease {
 		e.Note(fmt.Sprintf("the program's requests state a lease of %s, which counts in place of --ttl %s", m.Lease, declared))
 	}
@@ -271,8 +273,8 @@ func (e *planner) noteLease(calm *executor.Result) {
 	}
 }
 
-// statesEveryLease reports whether each unit of the victim's work has a known lease. That is so if
-// the victim's last request before the unit states the length of a lease.
+// statesEveryLease reports whether, before each unit of the victim's work, the victim's latest
+// request stated the length of a lease. The checker then knows when each of those leases ends.
 func statesEveryLease(h history.Events) bool {
 	stated := false
 	for _, e := range h {
@@ -301,8 +303,8 @@ func (e *planner) noteSlowStandby() {
 	}
 }
 
-// noteNoTakeover tells the user under which faults no standby took over. The probes of those faults
-// could not have shown two replicas at work.
+// noteNoTakeover tells the user under which faults no standby took over. Without a takeover there is
+// no second leader, so the probes of those faults have not tested for an overlap.
 func (e *planner) noteNoTakeover() {
 	var faults []string
 	for _, x := range e.Selected() {

@@ -26,8 +26,8 @@ func (p *player) whileBusy(call func()) {
 		return
 	}
 	var delayed, returned atomic.Bool
-	// Inject records the delay in the history as a fault. The checker needs that to excuse a request
-	// that times out because of the delay.
+	// Inject also records the delay in the history as a fault. The checker then does not blame the
+	// lock if the delayed request times out.
 	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Trigger: fault.Trigger{Nth: 1}}, func() {
 		delayed.Store(true)
 		p.Notify()
@@ -66,9 +66,10 @@ func (p *player) whileBusy(call func()) {
 }
 
 // awaitOvertaking waits for a call of the victim to return while an earlier request is delayed. The
-// wait is short, because a client with a single connection or thread cannot return from the call
-// during the delay. The first argument is the time at which the call began, and the second reports
-// whether the call is over.
+// call began at the time "since", and the function "returned" reports whether it is over.
+//
+// The wait is short, because it may be in vain. If the client has only one connection or thread, the
+// call cannot return until the delay ends.
 func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
 	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {

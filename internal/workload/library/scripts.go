@@ -53,7 +53,7 @@ func (p *player) playScript() {
 		p.hold(timing.Marathon(p.Period))
 	case script.MarathonCrash:
 		// A faulty renewal may add a ttl to the time that is left, so that the lease grows ever
-		// longer. That shows only if the holder crashes, because a release would end the lease.
+		// longer. A release would hide this bug by ending the lease, so crash the holder instead.
 		p.acquire(victim)
 		p.sleep(timing.Marathon(p.Period))
 		p.crash(victim)
@@ -96,8 +96,8 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 // acquire was started by an earlier call of defend.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
-		// The victim has already lost the lock. Let it release late, as in the recovery from a
-		// fault.
+		// The victim has already lost the lock. Once the contender has taken over, end all acquires,
+		// as the recovery from a fault does. That includes the victim's late release.
 		p.awaitTakeover(p.rival())
 		p.resolve()
 		return
@@ -117,9 +117,9 @@ func (p *player) expire() {
 		p.awaitGrant(next)
 		return
 	}
-	// The profile has no takeover time yet, so this run measures that time. The observer keeps
-	// trying the lock, because each refusal shows that the crashed holder's lease has not expired
-	// yet.
+	// The profile has no takeover time yet, so this run measures it. Meanwhile the observer keeps
+	// trying the lock. Each refusal shows that the crashed holder's lease has lasted until then,
+	// which gives a lower bound for the length of a lease.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
 	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), taken, func() {
@@ -170,11 +170,12 @@ func (p *player) longWait() {
 
 // takeOverTogether lets all three roles try the lock of a crashed holder at the same instant, to
 // find a race between takeovers. One lock gives only one chance to hit the race, so the script uses
-// many locks. Their leases expire side by side, so many locks take hardly longer than one.
+// many locks. That costs little time, because all the leases expire during one wait.
 func (p *player) takeOverTogether() {
 	locks := 24
 	if !p.SendsRequests() {
-		// Without requests to a server, a race may last for only one system call.
+		// A lock that sends no requests may have a race that lasts for only one system call. Such a
+		// short race is harder to hit, so use more locks.
 		locks = 240
 	}
 	for i := range locks {
@@ -220,8 +221,8 @@ func (p *player) burstSize() (grants int32, limit time.Duration) {
 const burstHold = 2 * time.Millisecond
 
 // burst lets all three roles acquire and release the lock as fast as they can, each on a goroutine
-// of its own. That finds races that no fault can provoke. A fault can only be aimed at a request,
-// and a race need not involve one.
+// of its own. That can find a race in which no request is involved. The other probes miss such a
+// race, because they aim their faults at requests.
 func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
@@ -246,8 +247,8 @@ func (p *player) burst(o subject.Options) {
 			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
-			// The lock is held. Even a lock that has requests may refuse without sending one. In
-			// the simulator that takes no time, so without a sleep the loop might never end.
+			// The lock is held. The library may have refused without asking the store. Such a refusal
+			// takes no simulated time, so without a sleep the loop might never end.
 			p.Sleep(time.Millisecond)
 		}
 		hangs.CompareAndSwap(false, !returned)

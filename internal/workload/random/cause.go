@@ -16,9 +16,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// These are some of the values of executor.Result.Cause. describeOverwrite builds further values
-// from parts. Two of the values that it builds are listed here too, so that other packages can
-// compare a cause with them: CauseOverwritten and CauseLateRemoval.
+// These are some of the values of executor.Result.Cause; describeOverwrite builds the others.
+// CauseOverwritten and CauseLateRemoval repeat two results of describeOverwrite, so that other
+// packages can test for them.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
@@ -57,10 +57,10 @@ func cause(r *executor.Result, writes []sim.Write) string {
 		return ""
 	}
 	first, second := grants[0], grants[len(grants)-1]
+	// Give up in two cases. The overlap may have begun when an ended lease became valid again, and
+	// not at the second grant. Or both grants may belong to one client, so that the writes of the two
+	// acquires cannot be told apart.
 	if r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
-		// Give up if the overlap did not begin with a grant, but when an ended lease became valid again.
-		// Also give up if both grants belong to one client, because the writes of the two acquires
-		// cannot then be told apart.
 		return ""
 	}
 	if end := slices.IndexFunc(writes, func(w sim.Write) bool { return int64(w.At) > p.At }); end >= 0 {
@@ -97,10 +97,11 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	holder := writes[0].Client
 	key := writes[0].Key
 	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
-	// end is the earliest time at which the holder's lease may run out, given its writes so far.
+	// The variable "end" is the earliest time at which the holder's lease may run out, given the
+	// holder's writes so far.
 	end := writes[0].Sent + lease
-	// Collect the changes of the record that may or may not have ended the lease. Such a change is a
-	// conditional write of another client, or an expiry in the store before the time in end.
+	// The list "others" collects the changes of the record that may or may not have ended the lease.
+	// They are the conditional writes of other clients, and expiries in the store before "end".
 	var others []sim.Write
 	found := "" // the cause so far; a later change of the record may put it in doubt again
 	for i, w := range writes {
@@ -133,14 +134,14 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			// certain.
 			others = append(others, w)
 			found = ""
+		// In the remaining cases, w is the write with which the next holder acquired the lock.
 		case w.At >= end:
-			// In this case and the following ones, w is the write with which the next holder
-			// acquired the lock. Here w came after the holder's lease had run out, so the holder is
-			// to blame for still relying on the lease.
+			// The holder's lease had run out before w, so the holder is to blame for still relying on
+			// the lease.
 			return overstayed(r, holder, end)
 		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }):
-			// The lease was still running, and only the next holder has changed the record. So the next
-			// holder took the lock too early. Its earlier writes do not change that conclusion.
+			// The lease was still running, and any earlier change of the record was the next holder's
+			// own. So the next holder took the lock too early.
 			others = append(others, w)
 			found = CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1]:
@@ -207,7 +208,8 @@ func releasing(h history.Events, w sim.Write) bool {
 			acquires--
 		}
 	}
-	// A late write does not count. The store applied it after its caller had given up or crashed.
+	// w.Late means that the store applied w after the call that sent w had given up or crashed. Such
+	// a write does not count.
 	return release && acquires == 0 && !w.Late
 }
 

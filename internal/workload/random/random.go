@@ -36,9 +36,9 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		// s.Seeded, below, compares s with what the seed gives, so s needs the variant that the run
-		// has drawn. A live run keeps the original s, because the faults in r.Scenario may have
-		// been delayed, and would then not match the seed.
+		// s.Seeded, below, compares s with the scenario that the seed gives. That scenario has a
+		// variant, so use r.Scenario, which has the variant that this run has drawn. Do not do so for
+		// a live run, which may have delayed the faults in r.Scenario.
 		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
@@ -143,11 +143,11 @@ type player struct {
 	// facts are what the simulator or the live world saw beyond the history, such as the store's
 	// writes.
 	facts world.Facts
-	// missed means that the run has a prologue, but c0 was not granted the lock for the prologue's
-	// long hold (see prologue.go).
+	// The field "missed" is set if c0 was not granted the lock for the long hold. The long hold is
+	// the part of the prologue in which c0 keeps the lock for several ttls while c1 waits.
 	missed bool
-	// bypassed means that c0 was granted the lock for the long hold without sending anything
-	// through its proxy.
+	// The field "bypassed" is set if c0 was granted the lock for the long hold without sending
+	// anything through its proxy.
 	bypassed bool
 }
 

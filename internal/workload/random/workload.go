@@ -33,10 +33,9 @@ type generator struct {
 	external bool
 	// locks are the names of the locks. Methods refer to a lock by its index in this slice.
 	locks []string
-	// overdue is a flag for the late release in the prologue (see releaseLate). c0 sets the flag
-	// when it is ready to release a lease that has already ended. The next client that is granted
-	// lock 0 in an ordinary turn clears the flag, and holds the lock for one ttl. The release of c0
-	// then arrives while that client is the holder.
+	// The flag "overdue" makes a late release in the prologue arrive while another client holds the
+	// lock. c0 sets the flag when it is ready to release a lease that has already ended (see
+	// releaseLate). The next holder of lock 0 clears the flag (see worker.use).
 	overdue atomic.Bool
 }
 
@@ -70,9 +69,9 @@ func (g *generator) newWorker(ctx context.Context, c *call.Client) *worker {
 // work runs the random workload on the client c, until the client's process ends.
 func (g *generator) work(ctx context.Context, c *call.Client) {
 	w := g.newWorker(ctx, c)
-	// Sometimes a client that is not Solitary takes turns from two or three goroutines. That needs
-	// the promise NoRetake, which says that a client is never granted a lock that it already holds.
-	// Without the promise, a correct lock could be granted to two of the goroutines at once.
+	// Sometimes take turns from two or three goroutines. Do so only if the lock promises NoRetake: a
+	// client is never granted a lock that it already holds. Without that promise, a correct lock
+	// could be granted to two of the goroutines at once.
 	if g.promises.NoRetake && w.kind.Behavior != scenario.Solitary && w.chance("parallel", w.workload.Parallel) {
 		for range 1 + c.Choose("parallel/tasks", 2) {
 			w.rt.Go(func() { g.newWorker(ctx, c).loop() })
@@ -108,21 +107,20 @@ func (w *worker) coin(stream string) bool { return w.client.Choose(stream, 2) ==
 func (w *worker) anyLock() int { return int(w.client.Choose("lock", uint64(len(w.locks)))) }
 
 // loop takes turns until the client's process ends. Before each turn the worker thinks, that is, it
-// sleeps for a random time. The client's behavior may change the longest time to think, and the
-// kind of turn. A client with Role.OneTurn closes its Locker after each turn.
+// sleeps for a random time.
 func (w *worker) loop() {
 	for w.ctx.Err() == nil {
 		think := w.workload.ThinkMax.D()
 		turn := w.turn
+		// The client's behavior may change the longest time to think, and the kind of turn.
 		switch w.kind.Behavior {
 		case scenario.Occasional:
 			think *= time.Duration(4 * w.scenario.Clients)
 		case scenario.Solitary:
 			turn = w.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
-			// These behaviors are called hasty, because they take very short turns. The short turns
-			// begin only shortly before the faults end, because so many turns would take too long
-			// to simulate for a whole run.
+			// These behaviors take hasty turns, which are very short. A whole run of such turns would
+			// take too long to simulate, so they begin only shortly before the faults end.
 			if w.Now() >= w.scenario.HasteAt() {
 				think = w.pace() / 2
 				turn = w.hastyTurn
@@ -147,10 +145,9 @@ func (w *worker) solitaryTurn() {
 	}
 }
 
-// pace returns the time scale of hasty turns, the very short turns of some behaviors. The scale is
-// about one round trip of the client that is farthest from the store. The lock's record then often
-// changes between that client's read and its write. That tests whether a distant holder can still
-// keep its lease.
+// pace returns the time scale of hastyTurn: about one round trip of the client that is farthest from
+// the store. At this pace, hasty clients often change the lock's record between the distant client's
+// read and its write. That tests whether a distant holder can still keep its lease.
 func (w *worker) pace() time.Duration {
 	// The pace is at least a fiftieth of a ttl, because faster turns would take too long to simulate.
 	const shortest = 50
@@ -214,8 +211,8 @@ func (w *worker) turn() {
 	}
 }
 
-// This method is the part of a turn after the grant. It holds lock i, which was granted as g with
-// the options o. It then releases the lease, downgrades it, crashes, or lets the lease expire.
+// The method "use" is the part of a turn after the grant. It holds lock i, which was granted as g
+// with the options o. It then releases the lease, downgrades it, crashes, or lets the lease expire.
 func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
@@ -293,27 +290,27 @@ func (w *worker) close() {
 }
 
 // downgrade turns g, a writer's grant of lock i, into a reader's grant. It then holds the lock as a
-// reader for a while, and releases it. If the downgrade fails because the Locker has been closed,
-// the worker releases g instead.
+// reader for a while, and releases it.
 func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	reader, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpDowngrade, Grant: g, Options: o})
 	if reader != nil {
 		w.hold(reader, i, w.duration("hold", w.workload.HoldMax.D()))
 		w.release(reader)
 	} else if errors.Is(err, call.ErrReleasedByClose) {
+		// A close of the Locker has already released g. Release g anyway, as a user's deferred call
+		// would.
 		w.release(g)
 	}
 }
 
-// abandon gives up the grant g without a release, so that another client has to take the lock over.
-// The lease of g must have ended (see worker.ended).
-//
-// An external subject does release the lease, but only one ttl later. Without a release, its
-// library might keep a local mutex locked, or a thread running, forever.
+// abandon gives up the grant g, so that another client has to take the lock over. The lease of g
+// must have ended (see worker.ended).
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
 	} else if w.rt.Sleep(w.ctx, w.ttl) == nil {
+		// An external subject does release the lease, one ttl late. Without a release, its library
+		// might keep a local mutex locked, or a thread running, forever.
 		w.release(g)
 	}
 }
@@ -326,9 +323,9 @@ func (w *worker) ended(g *call.Grant) bool {
 		until, bounded := l.ValidUntil()
 		return bounded && w.rt.Now() >= until
 	}
-	// For a program, ValidUntil is only as recent as the program's last response. A fault may have
-	// stopped the program's clock since then, so that the lease is still valid by that clock. Query
-	// the program before treating its lease as expired.
+	// A program has a clock of its own, which a fault may have stopped since the program's last
+	// response. The lease may then still be valid by that clock. So query the program before treating
+	// its lease as expired.
 	if _, remote := l.(subjects.Remote); remote && l.Lost().Err() == nil && expired() {
 		_ = g.Refresh(context.Background())
 	}
@@ -344,9 +341,9 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	every := w.workload.EffectEvery.D()
 	now := w.rt.Now
 	if _, remote := g.Lease().(subjects.Remote); remote {
-		// For a program, time the hold with the monotonic clock, which stops while a fault suspends
-		// the client's machine. The hold then goes on after the machine wakes up, which shows
-		// whether the program notices that its lease has run out.
+		// The client's usual clock runs on while a fault suspends the machine, so the hold could be
+		// over when the machine wakes up. The monotonic clock stands still instead. The hold then goes
+		// on, and shows whether the program notices that its lease has run out.
 		now = w.client.Env().Monotonic
 	}
 	until := now() + d
@@ -366,16 +363,17 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	}
 }
 
-// useResource makes one access to the protected resource, which is a counter, under the grant g.
-// The holder changes the data that is stored with the lock, reads the counter, sleeps for a moment,
-// and writes the counter if its lease has not ended. The sleep gives a fault the chance to strike
-// between the read and the write. A reader does not write.
+// useResource makes one access to the protected resource under the grant g. The resource is a
+// counter. Every holder reads the counter, and a writer then writes it.
 func (w *worker) useResource(g *call.Grant) {
 	w.mayAsk(g)
+	// Also change the data that is stored with the lock.
 	w.do(call.Invocation{Op: history.OpStore, Grant: g})
 	if _, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpRead, Grant: g}); err != nil || g.Shared() {
 		return
 	}
+	// Sleep, so that a fault can strike between the read and the write. Do not write if the lease has
+	// ended meanwhile.
 	if w.rt.Sleep(g.Lease().Lost(), w.duration("park", w.workload.EffectEvery.D()/4)) != nil || w.ended(g) {
 		return
 	}

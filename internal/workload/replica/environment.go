@@ -46,8 +46,8 @@ type environment struct {
 	// variables has the environment variables as NAME=VALUE. If a name occurs twice, the later entry
 	// counts.
 	variables []string
-	// ports has the ports that expand has chosen for {free-port}, in order. environment.command
-	// empties the list first, so afterwards the list has only the ports in that command line.
+	// The field "ports" has the ports that the method "expand" has chosen for {free-port}, in order.
+	// After a call of environment.command, it has only the ports of that call's command line.
 	ports []string
 	// variablePorts has one port for each {free-port} in the --env flags, followed by the port in
 	// the variable PORT.
@@ -71,8 +71,8 @@ func (g *Group) ForAnyProbe(pattern string) string {
 	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
 
-// newEnvironment returns the environment of a command. The first argument, such as "replica-0" or
-// "load", is the value of {name}. The second says how the command reaches the server.
+// newEnvironment returns the environment of a command. The argument "name", such as "replica-0" or
+// "load", is the value of {name}. The argument "via" says how the command reaches the server.
 // newEnvironment also creates the command's own directory, {dir}, and writes a kubeconfig file
 // there.
 func (s *site) newEnvironment(name string, via subject.Server) (*environment, error) {
@@ -118,9 +118,9 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	// Save the ports that were chosen for the variables. The first is that of PORT, which was
-	// expanded first. Move it to the end, so that writePorts numbers the ports of the --env flags
-	// before it.
+	// Save the ports that were chosen for the variables. e.ports[0] is the port in PORT. Move it to
+	// the end, so that the file port-1 has the first {free-port} that the user wrote, if there is one
+	// (see writePorts).
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
 
 	// Create the directories and files that the variables refer to.
@@ -141,8 +141,8 @@ var ownVariables = []string{
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied returns text with the direct address of server i replaced by addresses[i], for each
-// server. The new address is normally that of a proxy. The hosts localhost and 127.0.0.1 count as
+// proxied returns text with the direct address of each server replaced, normally by the address of
+// its proxy: s.direct.Addresses[i] becomes addresses[i]. The hosts localhost and 127.0.0.1 count as
 // the same.
 func (s *site) proxied(text string, addresses []string) string {
 	for i, server := range s.direct.Addresses {
@@ -162,9 +162,9 @@ func (s *site) proxied(text string, addresses []string) string {
 // of its own thus reaches the server through its proxy.
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
-		// Test whether the variable contains a server's address, by deleting the addresses and
-		// looking for a change. Replacing them would not always change the variable, because the
-		// load has no proxy and keeps the direct addresses.
+		// Test whether the variable contains a server's address, by deleting the addresses and looking
+		// for a change. A test with the new addresses would fail for the load, which has no proxy: its
+		// new addresses equal the old ones.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
 		}
@@ -193,10 +193,10 @@ func (e *environment) expand(text string) string {
 func (e *environment) command(words ...string) (command, variables []string) {
 	variables = e.variables
 	e.ports = nil
-	// Search the whole line, because one word may be a shell script that calls etcdctl.
 	line := strings.Join(words, " ")
+	// etcdctl exits with an error if it gets its endpoints from both a flag and a variable. Search
+	// the whole line for the flag, because one word may be a shell script that calls etcdctl.
 	if strings.Contains(line, "etcdctl") && strings.Contains(line, "--endpoints") {
-		// etcdctl exits with an error if it gets its endpoints from both a flag and a variable.
 		variables = slices.DeleteFunc(slices.Clone(variables), func(v string) bool {
 			return strings.HasPrefix(v, "ETCDCTL_ENDPOINTS=")
 		})
@@ -208,9 +208,9 @@ func (e *environment) command(words ...string) (command, variables []string) {
 }
 
 // writePorts writes e.ports, and then e.variablePorts, to the files port-1, port-2 and so on in
-// {dir}. A load that sends requests to the replicas reads their ports from these files. The load
-// cannot get the ports from a placeholder, because each restart of a replica gets new ports while the
-// load keeps running.
+// {dir}. A load that sends requests to the replicas reads their ports from these files. A
+// placeholder would not do, because the ports in a replica's command line change at each restart,
+// while the load keeps running.
 func (e *environment) writePorts() (err error) {
 	for i, port := range slices.Concat(e.ports, e.variablePorts) {
 		err = errors.Join(err, os.WriteFile(filepath.Join(e.values["dir"], fmt.Sprint("port-", i+1)), []byte(port+"\n"), 0o600))

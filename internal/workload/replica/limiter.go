@@ -59,8 +59,8 @@ func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
 	few := 2 * int32(runtime.GOMAXPROCS(0))
-	// A busy host holds probes back only if two for each CPU are running already. Without that
-	// minimum, an unrelated process that keeps the host busy would block all probes.
+	// Wait for a busy host only if at least two probes for each CPU are running already. Otherwise an
+	// unrelated process that keeps the host busy would block all probes.
 	crowded := func() bool { return l.running.Load() >= few && l.Busy != nil && l.Busy() }
 	// However idle the host is, at most two probes for each CPU may be starting at once.
 	for ctx.Err() == nil && (l.starting.Load() >= few || crowded()) {

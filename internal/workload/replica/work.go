@@ -7,9 +7,9 @@ package replica
 // that had no effect.
 //
 // Some replies are ambiguous (wire.Ambiguous). For example, a Redis script may return 0 to refuse a
-// write, or as its ordinary result. The first run shows which meaning applies to each kind of
-// request. Nothing keeps the first replica (replica 0) from working in that run, so the replies
-// that it gets are taken to be ordinary results.
+// write, or as its ordinary result. The application's first run, which has no fault, shows which
+// meaning applies to each kind of request. Nothing keeps the first replica (replica 0) from working
+// in that run, so the replies that it gets are taken to be ordinary results.
 
 import (
 	"maps"
@@ -52,8 +52,9 @@ type Classifier struct {
 	// pattern is the user's pattern of work. It is nil if the default definition of work on
 	// Kubernetes applies.
 	pattern *regexp.Regexp
-	// The part of the user's pattern before the Arrow, which can be matched before a request has
-	// its reply. If the pattern has no usable part of that kind, this is the whole pattern.
+	// The field "request" is the part of the user's pattern before the Arrow. It can be matched
+	// before a request has its reply. If that part is invalid or matches everything, the field has
+	// the whole pattern.
 	request *regexp.Regexp
 	// The kinds of requests (see kindOf) for which an ambiguous reply is an ordinary result and not
 	// a refusal.
@@ -98,9 +99,9 @@ func (c *Classifier) Attempts(q wire.Request) bool {
 		isLock := oldLock.MatchString(q.Op) && c.KnowsLock() && c.NamesLock(q)
 		return kubernetesWrite.MatchString(q.Op) && !notWork.MatchString(q.Op) && !isLock
 	}
-	// Connection upkeep, system calls on files and the start of a transaction are never work, because
-	// they could match the pattern by accident. A lock file is often named after the work, and a
-	// pattern for a line of output such as "begin 7" may match the BEGIN of every transaction.
+	// Connection upkeep, system calls on files and the start of a transaction are never work,
+	// although they may match the pattern by accident. For example, the pattern "backup" also matches
+	// a system call on the file backup.lock.
 	if q.Background || q.File || transactionStart.MatchString(q.Text) {
 		return false
 	}
@@ -122,8 +123,10 @@ func (c *Classifier) MatchesReply(q wire.Request) bool {
 }
 
 // IsWork reports whether q is a unit of work: an attempt at work that the server has accepted. The
-// outcome of q must be known. In the first run IsWork learns from the first replica's replies, so it
-// must be called for each replica's requests in their order.
+// outcome of q must be known.
+//
+// Pass each replica's requests in the order in which they were sent, because in the first run IsWork
+// learns from the earlier replies.
 func (c *Classifier) IsWork(q wire.Request) bool {
 	outcome := q.Outcome()
 	switch {
@@ -182,8 +185,8 @@ func WithoutNumbers(text string) string { return varying.ReplaceAllString(text, 
 func kindOf(q wire.Request) string {
 	words := strings.Fields(q.Text)
 	if strings.Contains(q.Op, " ") || len(words) < 2 {
-		// The operation alone is the kind, as in "update pods", or "EVALSHA e0e1" for a Redis
-		// script. A client may run the same script with EVAL or EVALSHA, so treat both as EVAL.
+		// An operation of two words, such as "update pods", is a kind by itself. So is "EVALSHA e0e1",
+		// which runs a Redis script. EVAL may run the same script, so write EVAL for both.
 		return strings.Replace(q.Op, "EVALSHA", "EVAL", 1)
 	}
 	return q.Op + " " + WithoutNumbers(words[1])

@@ -49,10 +49,10 @@ func (x *Index) deriveExpiries(p *history.Params) {
 	}
 }
 
-// addRevivals handles locks in which a delayed request can recreate a holder's key after the
-// acquire has returned (see history.Cleanup). Such a request acts like a second acquire whose
-// outcome is unknown. So for each acquire that a fault may have disturbed, addRevivals adds a copy
-// that is in doubt to l.Attempts. See Call.Revived.
+// addRevivals handles locks in which a delayed request of an acquire can take the lock again after
+// the acquire has returned (see history.Cleanup). Such a request acts like a second acquire whose
+// outcome is unknown. So addRevivals copies each acquire that a fault may have disturbed, and adds
+// the copy to l.Attempts as a call in doubt. See Call.Revived.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
 		revives := p.Promises.RevivesWriters
@@ -80,8 +80,8 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 // and for its attempts in doubt. Without such a bound, one lost reply would excuse everything that
 // follows.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	// The function settled returns when a call in doubt settles, given when its caller stopped
-	// waiting. From that time, the client must first run undisturbed for one ttl.
+	// The function "settled" returns when a call in doubt settles. The client stopped waiting at the
+	// time "from". The call settles once the client has run undisturbed for one ttl after that.
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
@@ -127,9 +127,8 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 }
 
 // reconnectedAt returns when a client is known to have reached the store again after the time
-// "from". The proof is a grant of l whose acquire was sent at that time or later, and the result is
-// when the first such acquire returned. If none returned before limit, the result is max(from,
-// limit).
+// "from". That is when the client was first granted l by an acquire that was sent at or after
+// "from". If there is no such grant before the limit, the result is max(from, limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -143,8 +142,8 @@ func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) ti
 }
 
 // lastResponse returns the time by which g was certainly over. If g was released successfully, that
-// is the time of the last response about g. For any other grant it is Never, because the lease may
-// still be in the store.
+// is when the release returned, or when a successful renewal returned if that was later. For any
+// other grant it is Never, because the lease may still be in the store.
 func (x *Index) lastResponse(g *Grant) time.Duration {
 	if !g.Release.Succeeded() {
 		return Never
@@ -174,7 +173,7 @@ func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 
 // setDoubt records in g.Doubt why g may have ended at the given time.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
-	// The reason matters only if g cannot already have expired, been retaken or been released.
+	// Keep the reason only if the given time comes before the expiry, retake and release of g.
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
@@ -207,7 +206,7 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
-			// Drop the grants whose release cannot affect g or any later grant.
+			// Drop the grants whose release had settled before g or any later grant was requested.
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
 
 			// Decide whether the client's next grant may be a retake of g. It cannot be if g was
@@ -218,26 +217,28 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
-				// If the next grant is shared and the acquires overlapped, orderGrants may only
-				// have guessed that g came first. In that case g may be the retake instead.
+				// If the two acquires overlapped and no tokens order them, orderGrants has put a shared
+				// grant second only as a guess. Then g may be the retake instead.
 				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
 
-			// A successful renewal shows that the lease was intact, so earlier calls do not matter.
+			// Apply the client's other calls since the lease of g was last extended. The extension
+			// showed that the lease was intact, so earlier calls did not end it.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
 			if g.Retaken <= x.confirmedAt(g) {
-				// The renewal may have extended a retaken lease, so all calls since the acquire
-				// matter.
+				// A retake may have come before the extension. The extension then shows only that the
+				// retake was intact, and not that g was. So apply all calls since the acquire.
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// g is merged if a response about g may describe a retake instead. If g is not merged,
-			// a retake is just another way for g to end.
+			// g is merged if a retake may have come before the result of its acquire, a renewal or its
+			// release. That result may then describe the retake, and not g.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
+				// No result can be confused, so a retake is just another way for g to end.
 				g.Expiry = min(g.Expiry, g.Retaken)
 			}
 			older = append(older, g)
@@ -306,9 +307,9 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor is given the grants of a client that follow some lease, as ordered by orderGrants. It
-// returns the one that may have been the first to retake that lease, or nil if there are no grants.
-// Normally that is grants[0].
+// successor returns the grant that the store may have made first among the given grants, or nil if
+// there are none. The grants belong to one client, and are sorted by orderGrants, so the result is
+// normally grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
@@ -339,8 +340,9 @@ func (x *Index) releasedBefore(older, g *Grant) bool {
 	return older.Release.ReturnedAt() < g.Sent || older.Release.ReturnedAt() == g.Sent && sequential
 }
 
-// applyOwnCalls records that other calls of the same client may have ended g early. It considers
-// the calls that may take effect between the given time and the last response about g.
+// applyOwnCalls records that other calls of the same client may have ended g early. These calls are
+// the releases of the grants in "older", and the acquires in doubt in "unknown". A call counts only
+// if it may take effect between the time "since" and x.lastResponse(g).
 func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unknown []*Call) {
 	last := x.lastResponse(g)
 	// The release of an older grant may end g, because both grants may be one lease.
@@ -373,9 +375,8 @@ func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 	return p.Release
 }
 
-// OrForever returns a promised duration in a form that can be added to a time. It turns
-// history.Forever into Never, so that the sum is later than every event, and leaves shorter
-// durations as they are.
+// OrForever returns Never if d is at least history.Forever, and otherwise d. Use it before adding a
+// promised duration to a time, so that a lease that lasts forever ends at Never or later.
 func OrForever(d time.Duration) time.Duration {
 	if d >= history.Forever {
 		return Never
@@ -451,9 +452,9 @@ func (x *Index) DamagedDuring(lock string, from, to time.Duration) bool {
 	return k < len(all) && all[k].From <= to
 }
 
-// ReleaseFailedInStore reports whether the release of g failed because the store no longer had the
-// lease. That is certain only if the release returned before the lease could expire by the holder's
-// clock, because a library may refuse to release an expired lease without asking the store.
+// ReleaseFailedInStore reports whether the release of g certainly failed because the store no longer
+// had the lease. A release that fails after the lease may have expired by the holder's clock does
+// not count. A library may refuse such a release without asking the store.
 func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
 	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }

@@ -16,8 +16,9 @@ import (
 // limit d. The case lasted for the interval [from, to]. checkDeadline returns the deadline, and
 // whether the deadline was missed.
 //
-// The last argument is what to tally if the case ended within d. The caller passes NotExempt if the
-// client did what it had to, and ExemptCutShort if the case ended otherwise, as by a crash.
+// If the case ended within d, it is tallied as the argument "early". The caller passes NotExempt if
+// the client did what it had to, and ExemptCutShort if something else, such as a crash, ended the
+// case.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)

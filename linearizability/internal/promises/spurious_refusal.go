@@ -68,8 +68,8 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 }
 
 // mayBeReserved reports whether l may have been kept free for a waiter during an acquire. A lock
-// that declares Reserves may then refuse the acquire, without naming a holder. The acquire is given
-// by the event of its invoke, and by the time at which it returned.
+// that declares Reserves may then refuse the acquire, without naming a holder. The argument "call"
+// is the index of the event that began the acquire, and "ret" is the time at which it returned.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
@@ -90,10 +90,10 @@ func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet
 	// had the lock at the time t has certainly lost it by then.
 	gone := x.WritersAfter(l, false)
 	for _, g := range l.Grants {
-		// A grant may last until a later writer is granted the lock, unless its release proves that the
-		// grant ended earlier. The release proves nothing if the client may have acquired the same
-		// lease again.
+		// A grant may last until a later writer is granted the lock.
 		to := gone(g.Acquire.To)
+		// A successful release may prove that the grant ended earlier. It does not if the client may
+		// have acquired the same lease again.
 		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(&p.Promises) >= history.ReleaseProvesGone {
 			to = min(to, g.Release.ReturnedAt())
 		}

@@ -47,8 +47,9 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
 			return has.Overlaps(f.From, f.From)
 		case isolates(f) && f.From < has.From && r.From < f.To:
-			// The process was cut off for the whole time in which it could have claimed the task. So
-			// it began the task without a claim, which the fault does not excuse.
+			// The process was already cut off at the earliest time at which it can have claimed the
+			// task, and still was when it began the task. So it began the task without a claim, which
+			// the fault does not excuse.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
@@ -82,7 +83,8 @@ func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool 
 	// explains its loss, unless the fault is harmless.
 	margin := limits.TaskMargin(&p.Params)
 	for i, e := range p.Index.Events {
-		// Look only at faults that began or ended after the task's submission, or shortly before it.
+		// Look only at faults that began or ended between shortly before the task's submission and the
+		// time "before".
 		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
 			continue
 		}

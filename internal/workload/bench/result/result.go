@@ -23,9 +23,8 @@ const Schema = "lockproof.bench/v1"
 // Kind is the benchmark that produced a result.
 type Kind string
 
-// The kinds of result. Each constant is named after its lockbench command. The strings for Tune and
-// Peers differ from the names of those commands, but must stay as they are, because they are part
-// of the file format.
+// The kinds of result. Each constant has the name of a lockbench command. The values are part of the
+// file format, so "sweep" and "compare" must stay, although no command has these names.
 const (
 	Acquire  Kind = "acquire"
 	Failover Kind = "failover"
@@ -144,9 +143,9 @@ type Metric struct {
 	High float64 `json:"high,omitempty"`
 	// Better says whether a lower or a higher Value is better. It is empty if neither is.
 	Better Direction `json:"better,omitempty"`
-	// Samples has repeated values of this metric, or is empty. For MedianName, for example, the
-	// measurement is split into consecutive parts, and each value is the median of one part. The Go
-	// tool benchstat needs repeated values to test whether two results differ.
+	// Samples has several measurements of this metric, or is empty. The Go tool benchstat needs
+	// several to test whether two results differ. For MedianName, for example, the measured times are
+	// split into consecutive parts, and each element is the median of one part.
 	Samples []float64 `json:"samples,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once in the experiments that
 	// measured this metric. Only a Tune result sets it, because there each metric has its own
@@ -173,8 +172,9 @@ type Distribution struct {
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median
 	Value    int64   `json:"value"`
-	// Low and High bound the 95% confidence interval of Value. Both are 0 if the samples suffice only
-	// for the widest possible interval, from Min to Max.
+	// Low and High bound the 95% confidence interval of Value. With barely enough samples, that
+	// interval is the whole range from Distribution.Min to Distribution.Max. It then adds no
+	// information, and Low and High are left at 0.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
