@@ -58,8 +58,8 @@ type Coverage struct {
 	// acquire in progress.
 	ContendedWait []time.Duration `json:"-"`
 	// Failover has the times that other clients needed to take over a grant that was never released.
-	// Each time ends at the next conflicting grant. It begins at the holder's crash. If the holder
-	// did not crash, it begins at the last renewal, or at the grant if there was no renewal.
+	// Each time runs from the holder's crash to the next conflicting grant. If the holder did not
+	// crash, the time runs from its last renewal, or from its grant if it never renewed.
 	Failover []time.Duration `json:"-"`
 	// Handoff has the times from a release to the next grant, if the next holder was already
 	// waiting.
@@ -124,9 +124,9 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 // acquires.
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	contended := map[*index.Call]bool{}
-	// Visit the acquires in the order of their invokes. The two slices have the holds and the other
-	// acquires that are in progress at the current invoke. Each element is the position of the event
-	// that ends the hold or acquire, or -1 if there is none.
+	// Visit the acquires in the order in which they began. "holds" and "acquires" have the holds and
+	// the other acquires that are in progress when k begins. Each element is the position in the
+	// history of the event that ends the hold or acquire, or -1 if it never ends.
 	var holds, acquires []int
 	later := l.Holds // the holds that have not begun yet
 	for _, k := range l.Acquires {
@@ -202,8 +202,8 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 		return
 	}
 	v.Takeovers++
-	// The variable served is when the failover begins; see Coverage.Failover. A grant counts from
-	// the return of its acquire, because a waiting acquire may have been invoked much earlier.
+	// "served" is when the failover begins; see Coverage.Failover. The time of a grant is the return
+	// of its acquire, because a waiting acquire may have been invoked much earlier.
 	served := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
 		served = k.From
@@ -211,8 +211,8 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 	if before.Crash != index.Never {
 		served = before.Crash
 	}
-	// It is a failover only if another client took over, no sooner than that time, and the holder
-	// never tried to release.
+	// The takeover counts as a failover only if the new holder is another client, the old holder never
+	// tried to release, and the new grant is no earlier than "served".
 	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
 		v.Failover = append(v.Failover, next.Acquire.To-served)
 	}

@@ -34,7 +34,7 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		applyRules(ctx, v, t, rules)
 	}
 	// Make each result agree with Checked, the number of cases in which the property could have
-	// failed. A violation is one such case. Without any case, a property must not count as OK.
+	// failed. A violated property had at least one case. A property without any case is not OK.
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Verdict == verdict.Violation:
@@ -86,9 +86,9 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 			// Such a property must not make the probe's verdict Unknown.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			// A safety property is undecided. Return that as the doubt, which makes conclude give
-			// the probe the verdict Unknown, with this reason. The doubt takes the property's place
-			// in the overall verdict, so mark the property as informational.
+			// A safety property is undecided. The function "conclude" will give the probe the verdict
+			// Unknown, with "doubt" as the reason. Mark the property as informational, so that it does
+			// not affect the overall verdict a second time.
 			doubt = p.Name + ": " + p.Detail
 			p.Informational = true
 		}
@@ -155,8 +155,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
-	// Go backward, so that in a probe the gravest symptom of each property is the last to set its
-	// result.
+	// In a probe, each symptom overwrites the result of its property. Go backward, so that the gravest
+	// symptom is written last.
 	for i, s := range slices.Backward(v.Symptoms) {
 		if t.IsProbe() {
 			v.Symptoms[i].Events = t.Cite(s)
@@ -165,8 +165,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 	}
 }
 
-// withinPermits returns a phrase which says that mutual exclusion held. The argument permits is the
-// number of holders that the lock allows at once.
+// withinPermits returns a phrase which says that mutual exclusion held. The argument "permits" is
+// the number of holders that the lock allows at once.
 func withinPermits(permits int) string {
 	if permits == 1 {
 		return "no overlap"
@@ -240,10 +240,9 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 		s.Detail += butStalled
 		return s
 	}
-	// The recorded stalls do not explain the symptom, but a stall may have gone unnoticed. So
-	// suppose that the host stalled for t.Period, about one ttl, just before the symptom. If the
-	// symptom then disappears, set Timing, which means that the symptom must recur before it is
-	// believed.
+	// The recorded stalls do not explain the symptom, but a stall may have gone unnoticed. So suppose
+	// that the host stalled for t.Period, about one ttl, just before the symptom. If the symptom then
+	// disappears, set s.Timing. Such a symptom is believed only if it recurs in another run.
 	s = remaining[i]
 	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
 	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
@@ -279,9 +278,9 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	return history.Contract{}
 }
 
-// show updates the property p to reflect its symptom s. In a probe, the symptom always replaces the
-// property's result. Other runs list no symptoms, so p.Detail must also tell the user about a
-// limitation or a missing declaration.
+// The function "show" updates the property p to reflect its symptom s. The verdict of a random run
+// lists no symptoms, so there p.Detail must also tell the user about a limitation or a missing
+// declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := verdictops.PropertyOf(s)
 	shown.Name = p.Name
@@ -290,9 +289,10 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
-		// Let the symptom replace the result. Outside a probe, this shows the overlaps that a lock
-		// admits by promising FencedOnly. Such an overlap is a limitation, so PropertyOf has marked
-		// the new result as informational, and it does not affect the overall verdict.
+		// In a probe, the symptom always replaces the result.
+		//
+		// So does a limitation of a lock that promises FencedOnly, which admits that holds may
+		// overlap. PropertyOf has marked the new result as informational, so the run does not fail.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
@@ -329,8 +329,8 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 // rank returns a number by which symptoms are sorted, the gravest first. Violations come first,
 // then undecided symptoms, then warnings, and then limitations.
 func rank(s verdict.Symptom) int {
-	// Within each group, the kind of symptom adds -1, 0 or 1. The groups are at least 3 apart, so
-	// they never mix.
+	// The kind of symptom adds -1, 0 or 1 to the rank. The four groups above begin at 0, 3, 6 and 12,
+	// so they never mix.
 	rank := map[verdict.SymptomKind]int{
 		// A breach of mutual exclusion is the gravest symptom.
 		verdict.TwoHolders: -1,

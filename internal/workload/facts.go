@@ -31,8 +31,8 @@ type Facts struct {
 	Unsupported map[string]string
 	// NotTested lists what could not be probed, with one element for each reason.
 	NotTested []NotTested
-	// Seen has a line for each kind of failure that probes have shown, but that does not count as a
-	// violation, such as a missed takeover by a standby that had only just started.
+	// Seen has a line for each kind of failure that occurred in a probe, but does not count as a
+	// violation. An example is a standby that had only just started, and did not take over.
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
@@ -77,9 +77,10 @@ type Call struct {
 	Step string `json:"step"`
 	// Ops has the operation of each request. Ops[i] is the request with the Point.Index i+1.
 	Ops []string `json:"ops"`
-	// Site describes the step if it belongs to a script of a library, and is zero otherwise. Package
-	// explore uses it to look up the Ops of the call, such as a release, that a finding blames. The
-	// Ops become a part of the finding's ID, so that the ID changes when the requests change.
+	// Site describes the step of a library's script. It is zero for other subjects.
+	//
+	// Package explore uses Site to find the call that a finding blames, such as a release. The Ops of
+	// that call become a part of the finding's ID, so that the ID changes when the requests change.
 	Site script.Step `json:"-"`
 }
 
@@ -88,8 +89,8 @@ type Coverage struct {
 	// Depth is a length of scripts, in calls. All scripts up to that length were run. If Depth is 0,
 	// the Coverage claims nothing.
 	Depth int `json:"depth"`
-	// Reach is the length, in calls, of the longest scripts. Beyond Depth, only some scripts were
-	// run: enough to make each call once in each state of the lock.
+	// Reach is the length, in calls, of the longest scripts. Of the scripts longer than Depth, only
+	// some were run: enough to make each call once in each state of the lock.
 	Reach int `json:"reach"`
 	// Requests is the number of requests at which every fault was injected.
 	Requests int `json:"requests"`
@@ -99,9 +100,9 @@ type Coverage struct {
 	// Files reports that the lock uses files, so that its requests are system calls. At a system call
 	// that changes no file, only a delay, an error and a pause were injected.
 	Files bool `json:"files,omitempty"`
-	// Continued is a length of continuations, in calls. All continuations up to that length were run,
-	// but not after every fault. Faults of one kind that left the clients in the same state were
-	// represented by one of them.
+	// Continued is a length of continuations, in calls. All continuations up to that length were run.
+	// If several faults of one kind left the clients in the same state, the continuations were run
+	// after only one of those faults.
 	Continued int `json:"continued"`
 	// EveryFaultContinued reports that the continuations were run after every fault, and not only
 	// after one fault for each state of the clients.

@@ -13,8 +13,8 @@ import (
 // Select leaves out the planned probes that no name in e.Only selects, by marking them as optional.
 // It does nothing if e.Only is empty. A workload calls it once, after it has added its probes.
 //
-// The function lookUp returns the probes that a name selects; nil stands for e.LookUp. Select
-// returns an error if a name selects nothing.
+// The argument lookUp returns the probes that a name selects. If lookUp is nil, Select uses
+// e.LookUp. Select returns an error if a name selects nothing, unless the exploration is incomplete.
 func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	if len(e.Only) == 0 {
 		return nil

@@ -37,26 +37,28 @@ type Kind struct {
 	// Server names the server that the backend needs. The environment variable LOCKPROOF_REQUIRE
 	// uses the same name. Server is empty if the backend needs no server.
 	Server string
-	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults.
-	// An empty string stands for the default list, [LibraryFaults].
+	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults. An
+	// empty string stands for the default list, [LibraryFaults].
 	//
-	// The list must have every network fault and failover that the backend supports, but need not
-	// be complete otherwise. Package world works out which other faults are possible. For example,
-	// a backend that lists partitions has proxies, and so supports the faults that need a proxy.
+	// The list must have every network fault and failover that the backend supports. It may omit other
+	// faults, because package world works out whether those are possible. For example, a backend that
+	// lists partitions has proxies, so every fault that needs only a proxy works too.
 	Faults string
 	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
 	// by subjects that connect by themselves, such as client libraries and programs.
 	NoStore bool
-	// NeedsSDK means that this Kind has no Store, but that package internal/servers/sdk has a
-	// version of the backend with one. NoStore is then set too. Open may be nil.
+	// NeedsSDK means that the backend's Store needs the server's SDK, which this Kind lacks. Package
+	// internal/servers/sdk has a Kind with the same name and with a Store. If NeedsSDK is set, NoStore
+	// is set too, and Open may be nil.
 	NeedsSDK bool
 	// OneRecord means that the store keeps all locks in one record, so that writes to different
 	// locks conflict with each other.
 	OneRecord bool
-	// Protocol is the server's wire protocol, or empty if it is not HTTP, NATS or TLS. If a subject
-	// connects by itself, the protocol decides which faults the proxy can inject. The proxy can
-	// duplicate a request only in HTTP and NATS. It can answer a request with a refusal, as if it
-	// were the server, only in HTTP.
+	// Protocol is the server's wire protocol: [HTTP], [NATS], [TLS], or empty for any other.
+	//
+	// If a subject connects by itself, two kinds of fault depend on the protocol. The proxy can
+	// duplicate a request only in HTTP and NATS. It can refuse a request in the server's place only in
+	// HTTP.
 	Protocol live.Protocol
 	// Attach returns a Store for a client that runs in a child process, and a function that closes
 	// the connection. The parent process has already opened the backend, and s says where to find
@@ -144,13 +146,13 @@ type Faults struct {
 	// Stop stops the server, and Start starts it again with the same address and data. If the
 	// backend consists of several independent servers, both functions act on the first server.
 	Stop, Start func() error
-	// Failover stops the primary server of a cluster, so that another member takes over. The
-	// returned function restore starts the stopped server again.
+	// Failover stops the primary server of a cluster, so that another member takes over. It returns a
+	// function that starts the stopped server again.
 	Failover func() (restore func() error, err error)
 	// LoseWrites disconnects the store's secondary server from its primary, which goes on
-	// acknowledging writes. The caller must later call the returned function failover. That
-	// function makes the secondary the new primary, so the writes since the disconnection are lost.
-	// It then restores a healthy pair of servers.
+	// acknowledging writes. It returns a function that the caller must call later. That function makes
+	// the secondary the new primary, so the writes since the disconnection are lost. The function then
+	// restores a healthy pair of servers.
 	LoseWrites func() (failover func() error, err error)
 	// Lag delays the writes on their way from the store's primary server to a secondary, which
 	// stays connected. The argument d is the delay, and 0 removes the delay.

@@ -38,9 +38,9 @@ import (
 type leaseSnapshot struct {
 	// The true time at which the snapshot was taken.
 	now time.Duration
-	// The true time that the snapshot describes: the state was read at that time or later. For a
-	// lease in this process, that is when the snapshot was taken. For a remote lease, it is the
-	// time of the program's last report.
+	// The true time that the snapshot describes. For a lease in this process, it equals the field
+	// "now". For a remote lease, it is the time of the program's last report. The state in the
+	// snapshot is never older than this time.
 	at time.Duration
 	// The lease's deadline, on the client's clock. It has no meaning unless bounded is true.
 	until time.Duration
@@ -249,9 +249,9 @@ func (g *Grant) record(at time.Duration, op history.Op) {
 	g.c.run.addAt(max(at, g.from), e)
 }
 
-// recordLoss records that the lock told the holder of a loss at some moment in the interval [since,
-// at] of true time. The history needs both bounds. The client certainly believed that it held the
-// lock up to the first bound, and had certainly been told of the loss by the second.
+// recordLoss records that the lock told the holder of a loss. The exact moment is unknown, so the
+// history gets two true times. Until "since", the holder certainly knew of no loss. By "at", the
+// holder had certainly been told.
 func (g *Grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.eventOf(history.OpLost, history.Info)
@@ -300,9 +300,9 @@ func (c *Client) Crash() {
 func (g *Grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
 	unsure := v.remote && !v.bounded && !v.lost
-	// A loss is plausible if the lock has been granted again, and the lease may have run out since
-	// it was last reported as valid. Promises.ShortestHold is the least time for which a lease
-	// lasts without a renewal.
+	// A loss is plausible if two things are true. The lock has been granted again since g. And the
+	// last report of a valid lease is at least ShortestHold old, which is the least time for which a
+	// lease lasts without a renewal.
 	if unsure && r.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestHold {
 		v.lost = true
 		v.notifiedBy = v.now

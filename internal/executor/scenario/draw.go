@@ -42,9 +42,8 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 
 	// Some seeds add clients and locks.
 	s = s.withCrowd(subject)
-	// Some seeds give the clients different lease settings. Drop those settings if the subject
-	// rejects them. Also drop them if it promises a lease of a fixed length, because a client with
-	// a shorter ttl would break that promise even if the lock is correct.
+	// Some seeds give the clients different lease settings. Drop those settings if the subject rejects
+	// them, or if a shorter ttl would break one of its promises (see promisesFixedLease).
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
@@ -69,9 +68,10 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		ClockRatePPM:     ratePPM,
 	}
-	// On a real backend, faults begin at fixed times and not at requests, because the executor may
-	// be unable to see single requests. But if s.Kinds has a fault that acts on single messages,
-	// the run needs to see requests anyway. Its other faults may then be aimed at requests too.
+	// On a real backend, faults normally begin at planned times, because the executor may be unable to
+	// see single requests. The exception is a run in which s.Kinds has a fault that acts on one
+	// message, such as a lost reply. Such a run must see requests anyway, so its other faults, such as
+	// a crash, may begin at a request too.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
 		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
@@ -118,11 +118,13 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	return s
 }
 
-// Variant.ScanSpread, unless it is zero, is the ttl divided by scanSpreadDivisor.
+// A scan is a request that reads many keys, such as the queue of a lock's waiters. The simulated
+// store may read those keys at different moments, so a scan can miss a waiter that joins meanwhile.
+// Variant.ScanSpread limits how far apart the moments are. Unless it is zero, it is the ttl divided
+// by scanSpreadDivisor.
 //
-// That is far more than a usual round trip, so that the scan of a distant or delayed client can
-// miss a waiter that joins the queue meanwhile. Other clients are hardly affected, because the
-// simulator never spreads a scan over more time than its request took to reach the store.
+// That limit is far more than a usual round trip. But no key is read before the request was sent, so
+// only a client whose requests are slow comes near the limit.
 const scanSpreadDivisor = 4
 
 // drawVariant draws the Variant for the scenario's seed. Each field is drawn from its own stream,
@@ -158,8 +160,8 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 }
 
 // withPrologue returns s with a Prologue, and with the faults of its plan moved to after the
-// prologue. It adds to the plan the fault that cuts c0 off during the prologue, if s.Kinds has a
-// suitable kind.
+// prologue. If s.Kinds allows, it also adds a fault that keeps c0 from renewing its lease during the
+// prologue.
 //
 // A run gets no prologue if it is simulated, has only one client, or asks for short holds.
 func (s Scenario) withPrologue() Scenario {

@@ -55,9 +55,10 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the subject promises a length of its leases or holds that does
-// not shrink with the ttl. A promise such as "a lease lasts 10s" was written for the scenario's
-// ttl. A client with a shorter ttl would break that promise even if the lock is correct.
+// promisesFixedLease reports whether the subject's promise ShortestLease or ShortestHold stays the
+// same when the ttl shrinks. For example, an adapter may promise "a lease lasts 10s" because the
+// scenario's ttl is 10s. A client with a shorter ttl would break that promise even if the lock is
+// correct.
 //
 // s.Leases must not be empty.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
@@ -147,8 +148,8 @@ func commonFairness(a, b history.Fairness) history.Fairness {
 		StrictOrder: a.StrictOrder && b.StrictOrder,
 		Reserves:    a.Reserves || b.Reserves,
 	}
-	// WaitRoundTrips is how long a waiter may need to join the queue, before the promises about
-	// order apply to it. So the field is kept only if FairAfter or WaitGrants remains.
+	// WaitRoundTrips is how many round trips a waiter may need to join the queue. It only says from
+	// when FairAfter and WaitGrants apply to the waiter, so drop it if neither of them remains.
 	if common.FairAfter > 0 || common.WaitGrants > 0 {
 		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
 	}

@@ -30,7 +30,7 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 		return nil, nil, err
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
-		// lacks.Check takes a fault and not a kind of fault, so pass it an example of the kind.
+		// The method Check takes a fault and not a kind of fault, so pass it an example of the kind.
 		return lacks.Check(faultinfo.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
 	kinds, err = faultplan.ParseEffects(faults, injectable)
@@ -41,18 +41,18 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
-// Lacks says which of the things that faults need are missing in a run of the subject on backend k.
-// Examples are a proxy, and a server that can be restarted. Lacks does not open the backend, so a
-// fault for which nothing seems to be missing may still be refused later.
+// Lacks returns the facilities that are missing in a run of the subject on backend k. A facility is
+// something that a fault needs, such as a proxy or a server that can be restarted. Lacks does not
+// open the backend, so a fault that seems possible here may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
-	// Every backend with a network supports the fault Partition. The clients reach any other
-	// backend directly, without a proxy.
+	// A backend lists the fault Partition only if it has a network. Without a network there is no
+	// proxy, and the clients reach the backend directly.
 	direct := !slices.Contains(listed, fault.Partition)
 	// An external subject makes its own requests, instead of calling a lock.Store of the world.
 	own := External(subject)
-	// Without a proxy, requests can be intercepted only by tracing the subject's system calls on
-	// files.
+	// Without a proxy, the requests of a child process can still be seen, by tracing its system calls
+	// on files. "unseen" means that neither a proxy nor tracing is available.
 	unseen := direct && !traceable(subject)
 	return live.Lacks{
 		live.Proxies:        direct,

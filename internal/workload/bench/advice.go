@@ -62,13 +62,13 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// reject is called when no setting can be advised. It marks the result as failed, or only as
-// incomplete if the host was overloaded. It takes the answer that says why there is no advice, and
-// returns the answer to show.
+// The method "reject" is called when no setting can be advised, with an answer that says why. It
+// marks the result as failed, and returns the answer to show.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
-		// The host may be to blame instead of the lock, so do not fail the result.
+		// The overloaded host may be to blame instead of the lock, so mark the result only as
+		// incomplete.
 		t.Incomplete = true
 		return "Unknown, because the host was overloaded. " + answer
 	}
@@ -95,16 +95,16 @@ func describeNeeds(n result.Needs) string {
 // empty or a phrase such as ", confirmed by a final trial".
 func (s *setting) describe(evidence string) string {
 	text := "ttl " + s.ttl.String()
-	// If the setting has uses, leave the renewal interval out, because each use has its own
-	// interval.
+	// s.uses lists ways to run the lock, such as a leader election (see Use). Each way has its own
+	// renewal interval, so name the ways instead of one interval.
 	if len(s.uses) > 0 {
 		text += " for " + list(s.usesWhere(func(Use) bool { return true }))
 	} else if s.renews {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
-	// either(f) returns a phrase such as "hold, partition or pause". The phrase names each kind of
-	// outage whose measurements (see the type search) satisfy f.
+	// either(f) names the kinds of outage whose measurements satisfy f, in a phrase such as "hold,
+	// partition or pause".
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
@@ -201,8 +201,8 @@ func (t *tuner) noteLimits(s *setting) {
 		tallies = append(tallies, &s.outages[i].tally)
 		skipped = append(skipped, s.outages[i].skipped)
 	}
-	// The cell has the figures of the lock itself. A Use, such as an election, may give up sooner
-	// in an outage.
+	// The cell says which outage the lock itself survives. A Use, such as a leader election, may give
+	// up sooner than the lock. Tell the user by how much.
 	if s == t.marked && s.reserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
 		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))

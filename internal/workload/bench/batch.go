@@ -62,8 +62,8 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 		b.held[i] = s.Acquire(holder, b.locks[i])
 		if b.held[i].Wait(limit) {
 			// The waiter asks after a random delay, so that its polls are not synchronized with the
-			// holder's renewals. The delay is limited so that newBatch, which waits for it, does
-			// not take longer than one renewal interval.
+			// holder's renewals. The delay ends within the renewal interval, because newBatch waits
+			// for it and should not take longer than that interval.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])
 		}
@@ -128,8 +128,8 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 }
 
 // onRequest lists the kinds of outage that cannot begin at a chosen request, because they take no
-// fault.Trigger. It maps each kind to a substitute fault that does take one. The substitute does to
-// a single request what the outage does to all requests.
+// fault.Trigger. It maps each kind to a substitute, which is a fault that has the same effect on one
+// chosen request. For example, Hold delays all requests, and DelayRequest delays one.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
 // beginAtRequest starts an outage of the holder at the request that the trigger picks. A holder
@@ -142,14 +142,14 @@ var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fa
 func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
-	// The targeted fault waits for the chosen request. Normally it is the outage itself. For an
-	// outage that onRequest lists, it is the substitute, which hits only that request. The plain
-	// fault, an outage that begins at once, then hits the later requests.
+	// "plain" is the outage without a trigger, which begins as soon as it is injected.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
+	// "targeted" waits for the chosen request. It is the outage itself, or the outage's substitute in
+	// onRequest. A substitute hits only the chosen request, so "plain" must hit the later ones.
 	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
 	if targeted.Effect != outage {
-		// A substitute always fires at the same moment of a request, so its trigger must not
-		// specify a moment.
+		// A fault.Moment is a point in the life of a request, such as "sent". A substitute has a fixed
+		// moment, so its trigger must not name one.
 		targeted.Moment = ""
 	}
 	endPlain := func() error { return nil }
@@ -188,9 +188,9 @@ func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 // ttl. A lease can outlast its ttl because some libraries round the ttl up.
 const maxRounding = 4
 
-// renews reports whether the lock renews its leases. It finds out by leaving a holder undisturbed
-// for longer than one ttl, and seeing whether a waiter gets the lock. An overlap of the holder and
-// the waiter is recorded in t, unless the holder could not know that its lease had ended.
+// The method "renews" reports whether the lock renews its leases. It leaves a holder undisturbed for
+// longer than one ttl, and sees whether a waiter gets the lock. If their holds overlap, it normally
+// records the overlap in t.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
@@ -206,9 +206,9 @@ func (s *session) renews(t *tally) (bool, error) {
 	for s.Err() == nil && !b.taken() && silent() && s.Now()-granted < maxRounding*s.TTL {
 		s.Until(s.PollEvery, b.taken)
 	}
-	// A holder that neither renews nor has a deadline cannot know that its lease has ended, so it
-	// overlaps with the waiter. That is no bug, provided that the lease lasted for nearly the whole
-	// ttl.
+	// A holder that neither renews nor has a deadline cannot know that its lease has ended. So it
+	// still claims the lock when the waiter is granted it. This overlap is no bug, provided that the
+	// lease lasted for nearly the whole ttl.
 	if b.taken() && silent() && !b.held[0].HasDeadline() &&
 		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
 		// Record the overlap in a tally that is thrown away.

@@ -39,14 +39,13 @@ type tally struct {
 	piped bool
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
-	// remark becomes the cell's Remark. addCell replaces it if an operation was stuck, or if mutual
-	// exclusion could not be checked. Otherwise it appends partialRemark if the measurement was cut
-	// short.
+	// remark becomes the cell's Remark, unless addCell has a more important one, such as that an
+	// operation was stuck.
 	remark string
-	// The field timed is how long the measurement took.
+	// The field "timed" is how long the measurement took.
 	timed time.Duration
-	// The field stalled is for how long, during the measurement, the host did not run the benchmark
-	// or its clients.
+	// The field "stalled" is the part of that time in which the host did not run the benchmark or its
+	// clients.
 	stalled time.Duration
 }
 
@@ -120,10 +119,10 @@ func (s *session) open(w window, t *tally) bool {
 	return s.Err() == nil && s.Now() < w.most && (t.count() < w.target || s.Now() < w.least)
 }
 
-// The constant rounds is the number of consecutive parts into which a cell's samples are split. The
-// median of each part is saved for benchstat, the Go tool that compares benchmark results. That tool
-// needs nearly independent values. Single samples are not independent, because a slow moment of the
-// host affects many of them in a row.
+// The constant "rounds" is the number of consecutive parts into which a cell's samples are split.
+// The median of each part is saved for benchstat, the Go tool that compares benchmark results. That
+// tool needs nearly independent values. Single samples are not independent, because a slow moment of
+// the host affects many of them in a row.
 const rounds = 10
 
 // roundMedians splits the samples into consecutive parts (see rounds), and returns the median of
@@ -210,22 +209,21 @@ func summary(c result.Cell) string {
 	return "too few samples"
 }
 
-// curve sums up the cells that have the label key=value, such as case=burst. There must be at least
-// one such cell. These cells differ in another label, such as the latency. The text gives the
-// figures of the first cell and of the worst other cell, as in "p50 1.69s, p99 2.02s. With latency
-// 100ms: p50 2.1s, p99 2.72s".
+// The function "curve" sums up a series of cells, such as one case at several latencies. The series
+// consists of the cells with the label key=value, such as case=burst, and must not be empty. The
+// text gives the figures of the first cell and of the worst other cell, as in "p50 1.69s, p99 2.02s.
+// With latency 100ms: p50 2.1s, p99 2.72s".
 func curve(cells []result.Cell, key, value string) string {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return c.Label(key) != value })
 	first, last := cells[0], cells[len(cells)-1]
-	// Find the worst cell other than the first, and keep it in the variable last.
+	// Find the worst cell other than the first, and keep it in the variable "last".
 	for _, c := range cells[1:] {
 		if slices.Compare(badness(c), badness(last)) > 0 {
 			last = c
 		}
 	}
-	// The function differences returns the labels that tell the two chosen cells apart, with their
-	// values in c, such as "latency 100ms". It leaves out a label that means no fault, such as
-	// "latency 0s".
+	// differences(c) returns those labels of c in which "first" and "last" differ, such as "latency
+	// 100ms". It leaves out a label that means no fault, such as "latency 0s".
 	differences := func(c result.Cell) (words []string) {
 		for _, l := range c.Labels {
 			if first.Label(l.Key) != last.Label(l.Key) && l.Value != "0s" && l.Value != "0%" {

@@ -15,8 +15,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// This method plays the script of the probe. Only the first run has its script elsewhere, in
-// measure.go.
+// The method "steps" plays the script of the probe. The first run, which measures the application,
+// has a script of its own in measure.go.
 func (g *group) steps() {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	switch {
@@ -30,8 +30,8 @@ func (g *group) steps() {
 		g.Wait(g.takeoverLimit())
 		g.watch()
 	case g.probe.Point.Step == Takeover:
-		// Let a third replica lead, kill it, and wait until its lease has expired. The victim then
-		// starts as in the step Starting, but finds the dead leader's lock.
+		// Let the observer lead, kill it, and wait until its lease has expired. The victim then starts
+		// as in the step Starting, but finds the record that the observer has left behind.
 		g.lead(g.Replicas()[script.Observer])
 		g.Kill(g.Replicas()[script.Observer])
 		g.Wait(timing.Beyond(g.probe.Profile.Takeover.D()))
@@ -112,8 +112,9 @@ func (g *group) replace(leader *replica.Replica, standbys ...*replica.Replica) {
 
 // awaitMoment waits for the moment at which to inject the fault.
 func (g *group) awaitMoment() {
-	// The worst moment for a leader is just after a renewal. The leader may notice a fault only when
-	// a renewal fails, and its next renewal is then furthest away.
+	// Unless the victim is a standby, wait until just after its next renewal. That is the worst moment
+	// for a leader: it may notice a fault only when a renewal fails, and the next renewal is then
+	// furthest away.
 	if g.probe.Point.Step != Standby {
 		since := g.Now()
 		every := g.probe.Profile.RenewEvery.D()
@@ -150,15 +151,15 @@ func (g *group) disturb(standbys []*replica.Replica) {
 		return
 	}
 	// If the fault kills the victim at once, keep the victim from being restarted while the fault
-	// lasts. For a fault that waits for a request, Replica.Crash does that when the fault fires.
+	// lasts. (If the fault waits for a request, Replica.Crash keeps the victim down when it fires.)
 	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
 	end := g.Arm(f)
 	defer g.Restart(victim)
 	defer end()
-	// KillMain kills only the main process, and leaves its children running. End the fault at once,
-	// because the checker would excuse what the children do while a fault lasts.
+	// KillMain kills only the main process, to test whether its children go on working. The checker
+	// would excuse their work while the fault lasts, so end the fault at once.
 	if f.Effect == fault.KillMain {
 		end()
 	}
@@ -200,25 +201,26 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// This function reports whether there is no need to wait for the fault any longer: the fault
-	// has fired, or the victim has exited or has begun to work. The work of a job does not end the
-	// wait, because all requests of a job are probed in the step Starting.
+	// "hit" reports whether to stop waiting for the fault: the fault has fired, the victim has exited,
+	// or the victim leads.
 	hit := func() bool {
+		// A service that works is past its start. A job that works may still send the request at which
+		// the fault is aimed, because this step probes all of a job's requests.
 		leads := worked() && !measured.Job
 		return g.Fired() || victim.Status().Exits > 0 || leads
 	}
 	switch {
 	case g.probe.Reaction == script.CutsIn, g.probe.Reaction == script.CutsInAndLeaves:
-		// Start the contender now, but hold back its requests until the fault has delayed a request of
-		// the victim.
+		// In these reactions, the contender tries the lock while the fault delays a request of the
+		// victim. Start the contender now, but hold back its requests until that delay has begun.
 		g.StartHeld(hit, contender)
 		// Give the contender time for only one attempt to take the lock. The victim may have a lease
 		// already, which would expire if the delay lasted longer.
 		g.awaitAttempt(contender)
-		// If the contender works, the victim has no lease that could expire, so the delay can go on.
-		// Let the contender finish the job and exit. Then wait until the contender, which is restarted,
-		// makes progress again.
+		// With CutsInAndLeaves, the contender is to do the whole job during the delay. If it works,
+		// the victim has no lease that could expire, so the delay can safely go on.
 		if g.probe.Reaction.ContenderLeaves() && contender.Status().Units > 0 {
+			// Wait until the contender exits, and then until its restarted process makes progress.
 			g.Until(g.WorkLimit(), func() bool { return contender.Status().Exits > 0 })
 			g.Until(g.WorkLimit(), g.Progressed(contender))
 		}
@@ -235,15 +237,16 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
 	case f.AtRequest():
-		// The only other fault at a request is a crash, so the victim has crashed in the middle of
-		// taking the lock. The contender must still get the lock.
+		// The fault is a crash, because the cases above cover the other faults that this step aims at
+		// a request. The victim has crashed while taking the lock, and the contender must still get
+		// the lock.
 		g.awaitWork(contender)
 	case g.Until(timing.Beyond(g.WorkLimit()), g.Progressed(contender)):
 		// The contender works. Give the victim time to show whether it works too.
 		g.Wait(timing.SuccessorWork(g.lease))
 	case worked():
-		// The victim has kept the contender out although its proxy passed no request. So the victim
-		// must have taken the lock without the proxy.
+		// The victim works and has kept the contender out, although the fault cuts the victim's proxy
+		// off from the server. So the victim must have taken the lock without the proxy.
 		g.Stop(g.Failure(victim, replica.BypassedMessage))
 	}
 }
@@ -254,8 +257,8 @@ func (g *group) awaitAttempt(r *replica.Replica) {
 	seen := map[string]bool{} // the operations of r's system calls on files
 	if !g.Driver().TracesFiles() {
 		// Wait with Driver.Until, because g.Until would wait longer if the host stalls, and the
-		// victim's lease might expire meanwhile. The inner g.Until, with a limit of 0, only reads the
-		// new requests and tests whether r works.
+		// victim's lease might expire meanwhile. The inner g.Until does not wait. It only reads the
+		// new requests, and then tests whether r works.
 		g.Driver().Until(timing.Attempt(g.lease), func() bool { return g.Until(0, works) })
 		return
 	}

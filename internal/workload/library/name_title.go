@@ -96,8 +96,8 @@ var causes = map[string]string{
 	script.VerbClose:        "closing a client",
 }
 
-// titles has fixed titles, keyed by Mechanism.Kind. The cause of these findings is neither the
-// probe's script nor its fault, so titleOf cannot build a title from either.
+// The map "titles" has the titles that titleOf cannot build, because the finding's cause is neither
+// the probe's script nor its fault. A key is a Mechanism.Kind: call/trigger/symptom.
 var titles = map[string]string{
 	"release/late/two-holders": "A late release removes the next holder's lock",
 	"release/late/lease-lost":  "A late release ends the next holder's lease",
@@ -109,8 +109,8 @@ var titles = map[string]string{
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }
 
-// optional has the calls that a correct library may refuse. It maps each call to the ability by
-// which an adapter declares that its library supports the call.
+// The map "optional" has the calls that a correct library may refuse. It maps each call to the
+// ability by which an adapter declares that its library supports the call.
 var optional = map[string]protocol.Capability{
 	script.VerbReenter:     protocol.CanReenter,
 	script.VerbReadInWrite: protocol.CanReadInWrite,

@@ -25,9 +25,10 @@ func hitsPassiveCalls(e fault.Effect) bool {
 }
 
 // sameFileCalls reports whether two steps make the same file calls, given their operations. It
-// ignores what depends on the scheduling of threads: the order of the calls, and how often a call
-// that may be a poll is repeated.
+// ignores the order of the calls, which depends on the scheduling of threads.
 func sameFileCalls(a, b []string) bool {
+	// A client may poll with a passive call or with flock. The number of polls varies from run to run,
+	// so count each such operation only once.
 	polls := func(op, previous string) bool { return op == previous && (isPassive(op) || op == "flock") }
 	canonical := func(ops []string) []string { return slices.CompactFunc(slices.Sorted(slices.Values(ops)), polls) }
 	return slices.Equal(canonical(a), canonical(b))

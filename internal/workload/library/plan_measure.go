@@ -41,12 +41,12 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 	return results, nil
 }
 
-// measure sets the profile. It measures the length of the lease first, because the waits of the
-// other scripts depend on that length. It sets e.Incomplete if the host was too busy, or if the
+// The method "measure" sets the profile. It sets e.Incomplete if the host was too busy, or if the
 // profile contradicts the contract.
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
+		// Measure the length of the lease first, because the scripts below derive their waits from it.
 		expiries, err := e.measureExpiry(ctx, retry)
 		if err != nil {
 			return err
@@ -110,9 +110,8 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	if err != nil {
 		return nil, err
 	}
-	// A grant without any request means that the lock bypasses the proxy. The executor looks for
-	// that mistake during the warm-up too, but is satisfied by requests that only open the
-	// connection.
+	// A grant without any request means that the lock bypasses the proxy. The warm-up can miss that
+	// mistake, because it accepts any request, even one that only opens the connection.
 	if results[0].Bypassed {
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
 	}
@@ -145,9 +144,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		m.Takeover = max(ttl, m.Lease)
 	}
 	if m.Takeover == 0 {
-		// The lock is declared permanent, or a crashed holder's lock was not freed in time. The
-		// scripts must then not wait for an expiry. In the second case, the probe script.Crashed
-		// reports a violation.
+		// The lock is declared permanent, or a crashed holder's lock was not freed in time. Treat the
+		// lock as permanent either way, so that no script waits for an expiry. If the lock should have
+		// been freed, the probe script.Crashed will report that as a violation.
 		tokens := e.Scenario.Promises(e.Subject).Tokens
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: tokens}
 	}
@@ -229,8 +228,9 @@ func succession(h history.Events) (first, next history.Event, ok bool) {
 	return h[i], h[i+max(0, j)], j > 0
 }
 
-// measureLease updates m from r, a sample of script.Crashed. If the lock reports a deadline, the
-// length of the lease is the time that the victim's lease had left when it was granted.
+// measureLease updates m from r, a sample of script.Crashed. In that script, the victim crashes
+// while it holds the lock. The contender then waits and the observer keeps trying, until one of
+// them gets the lock.
 func measureLease(m *history.Profile, r *executor.Result) {
 	first, next, ok := succession(r.History)
 	if !ok {
@@ -239,6 +239,8 @@ func measureLease(m *history.Profile, r *executor.Result) {
 	m.Takeover = shorter(m.Takeover, time.Duration(next.At-first.At))
 	m.Deadline = r.Outcome.Validity > 0
 	m.Tokens = first.Token != 0
+	// If the lock reports a deadline, the length of the lease is the time that the victim's lease had
+	// left when it was granted.
 	lease := r.Outcome.Validity
 	// If the lock reports no deadline, use a lower bound instead: the time from the victim's grant
 	// to the start of the observer's last refused try.
@@ -263,9 +265,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	hold, _ := findStep(r, script.StepHold)
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
 	kept := !ok || time.Duration(next.At) > hold.To
-	// Even a lease that is not declared as renewed counts as such if the lock reported renewals, or
-	// if the lease lasted for the whole hold. The scripts would otherwise wait in vain for it to
-	// expire.
+	// The lease counts as renewed if it is declared so, if the lock reported renewals, or if nobody
+	// took the lock over during the hold. If such a lease counted as fixed, the scripts would wait in
+	// vain for it to expire.
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
@@ -303,17 +305,17 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 		// says nothing about this client.
 		return q.Client == client && !q.Background && q.Op != "Wait"
 	})
-	// A holder's renewals may use several operations, so count its requests as one operation. Keep
-	// apart only the operations that an idle client sends too.
+	// One renewal may use several operations, so give all the holder's requests the same Op. An
+	// operation that an idle client sends too keeps its own Op, because it may not be a renewal.
 	for i, q := range requests {
 		if client == script.Victim && !e.idleOps[q.Op] {
 			requests[i].Op = ""
 		}
 	}
 	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
-	// Return the median of the gaps, weighted by their length. The weighting discounts the short
-	// gaps before retries, such as that of a write which conflicted with another client's write. On
-	// a busy host, those gaps can exceed timing.SameCall, and can even be the majority.
+	// Return the median of the gaps, weighted by their length, so that short gaps count for little.
+	// Short gaps come from retries, for example after a conflict with another client's write. On a
+	// busy host they can be the majority, and too long for timing.SameCall to filter them out.
 	slices.Sort(gaps)
 	left := total(gaps) / 2
 	for _, gap := range gaps {
@@ -325,9 +327,9 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 	return 0
 }
 
-// repetitions returns the gaps between the requests of the operation that is repeated most often.
-// It leaves out gaps that are no longer than the given duration, because requests so close together
-// belong to one renewal or poll.
+// repetitions returns the gaps between the requests of the operation that is repeated most often. It
+// leaves out gaps that are no longer than the argument "succession", because requests so close
+// together belong to one renewal or poll.
 func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
 	last := map[string]time.Duration{} // when each operation was last sent
 	gaps := map[string][]time.Duration{}
@@ -340,8 +342,8 @@ func repetitions(requests []wire.Request, succession time.Duration) (most []time
 		last[q.Op] = q.Sent
 	}
 	for _, q := range requests {
-		// Skip an operation whose gaps add up to less than half of the greatest such sum. That
-		// operation was repeated only briefly, as in one series of retries.
+		// Skip an operation that was repeated only briefly, as in one series of retries. "longest" is
+		// the longest time for which any operation was repeated.
 		if g := gaps[q.Op]; len(g) > len(most) && total(g) >= longest/2 {
 			most = g
 		}

@@ -44,9 +44,9 @@ type player struct {
 	// missing fault is empty.
 	first, second injection
 	stage         stage
-	// inFaultStep is set during the step at which faults are aimed, where a release leaves out its
-	// usual query of the lease. It is set in a run without a fault too, because that run must send
-	// the same requests as the runs with a fault.
+	// inFaultStep is set during the step at which faults are aimed. In that step, the player does not
+	// ask about a lease before releasing it, so that a fault hits the release and not the query. The
+	// field is set in a run without a fault too, because that run must send the same requests.
 	inFaultStep bool
 	// crashed is set once the victim has crashed.
 	crashed bool
@@ -77,8 +77,8 @@ type acquires struct {
 	ofRoles []*executor.Acquisition
 	// of[role] has the acquires of that role.
 	of [script.Roles][]*executor.Acquisition
-	// holders has the latest acquire of each thread that a sequence can name, such as A or B. An
-	// element is nil until its thread begins an acquire.
+	// The array "holders" has the latest acquire of each thread that a sequence can name, such as
+	// script.A. An element is nil until its thread begins an acquire.
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
@@ -118,9 +118,9 @@ type stage int
 const (
 	// inScript means that the script is being played. The player halts when the first fault fires.
 	inScript stage = iota
-	// The stage arming lasts from the start of the step at which faults are aimed until the player
-	// next waits. A fault does not halt the player in this stage. So the step makes its call even
-	// if the fault fires as soon as it is armed.
+	// The stage "arming" begins with the step at which faults are aimed, and ends when the player next
+	// waits. A fault does not halt the player in this stage. So the step makes its call even if the
+	// fault fires as soon as it is armed.
 	arming
 	// notReached means that the step at which the fault was aimed has ended, and the fault has not
 	// fired.
@@ -139,7 +139,8 @@ func (p *player) halted() bool {
 	case p.stage == inScript && p.first.fired():
 		return true
 	}
-	// The second fault interrupts the reaction to the first, or the recovery from it.
+	// The second fault halts the player too, until the reaction to that fault begins. The player thus
+	// skips what is left of the first fault's reaction or recovery.
 	return p.fault == &p.first && p.second.fired()
 }
 
@@ -181,9 +182,9 @@ func (p *player) step(name string, body func()) {
 	p.steps[i].End = len(p.Log(p.began))
 }
 
-// instant is a very short wait, which only gives two events different times. For example, if a
-// lease were released at the very time of a wrong grant, the history would show no overlap of the
-// two holds.
+// The constant "instant" is a very short wait, which only gives two events different times. For
+// example, after a wrong grant the first holder waits this long before it releases. The history
+// would otherwise show no overlap of the two holds.
 const instant = time.Millisecond
 
 // brief returns how long to wait for something that may never come, such as the next request of a

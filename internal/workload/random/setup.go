@@ -31,20 +31,20 @@ const maxFixedLease = 70 * time.Second
 // CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
 // the adapter or the settings, and not by the lock. Otherwise it returns nil. If a symptom could
 // come from either the set-up or the lock, CheckSetup makes control runs to find out which. The
-// argument backends must contain the scenario's backend, as for [Run].
+// argument "backends" must contain the scenario's backend, as for [Run].
 //
-// The argument properties has the verdict for each property. The verdicts are those of r or, if r
+// The argument "properties" has the verdict for each property. The verdicts are those of r or, if r
 // is one run of a campaign, those of the whole campaign.
 //
 // A violated safety property is normally not blamed on the set-up, so that a set-up error does not
-// hide two concurrent holders. A run that was interrupted or got stuck is not examined.
+// hide two concurrent holders.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
 ) error {
 	s := r.Scenario
 	if r.Interrupted || r.Stuck != "" {
-		return nil
+		return nil // the run was canceled, or the subject hung in the simulator
 	}
 	if _, err := registry.Find(s.Subject); err == nil && !s.ImpliesProcesses() {
 		return nil // a built-in subject that runs in this process has no adapter to get wrong
@@ -73,9 +73,8 @@ func CheckSetup(
 		return fmt.Errorf("%w: the lock was granted without a request to the client's proxy, so no network fault reaches it; "+
 			"connect only to the server address that Lockproof gives, or limit the faults to pause and crash", executor.ErrSetup)
 	case r.Coverage.Grants == 0 || noReleaseSucceeds(r.History):
-		// The lock was never granted, or never released successfully. A control run begins with a
-		// warm-up, which is an acquire and a release without faults. The run returns a set-up error
-		// if even those fail.
+		// The lock was never granted, or never released successfully. Test whether it works without
+		// faults. A control run begins with a warm-up, and c.run returns a set-up error if that fails.
 		if _, err := c.run(ctx, s.TTL, 0, 0); err != nil {
 			return err
 		}
@@ -133,7 +132,7 @@ type controlRunner struct {
 }
 
 // fixedLease returns a set-up error if the length of the subject's lease does not follow the ttl.
-// The argument bound is the longest time that a takeover may need without violating the property
+// The argument "bound" is the longest time that a takeover may need without violating the property
 // "progress".
 //
 // fixedLease measures a takeover with the scenario's ttl. If the takeover is within the bound,

@@ -116,16 +116,16 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 	return nil
 }
 
-// Run plans the two probes that have no fault, calls planFaults to plan the probes that have one,
-// and runs them all. If the replicas have failed even without a fault, it plans only the run e.Calm,
-// and marks the exploration as incomplete.
+// Run plans the probes, and runs them all. It adds the two probes that have no fault, and calls
+// planFaults to add the others.
 //
 // The argument "lease" is the ttl with which the probes are checked. It serves only to estimate how
 // long the probes will take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
-	// Add the note on every return, because an exploration that ends early may still get a summary.
+	// Deferred, because an exploration that ends early may still get a summary with notes.
 	defer e.noteFailsIfHeld()
 	if e.crash == nil {
+		// The replicas have failed even without a fault, so report only that run.
 		e.Adopt(e.Calm)
 		e.Incomplete = "no fault was injected, since the replicas fail without one"
 		return e.RunAll(ctx)
@@ -151,9 +151,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	return e.RunAll(ctx)
 }
 
-// noteFailsIfHeld tells the user if any probe was checked with Work.FailsIfHeld set in its profile.
-// With that flag, the checker excuses a replica that fails before it has worked. The note is added
-// even if no replica was excused.
+// noteFailsIfHeld warns the user if any probe assumed that a replica exits with an error when the
+// lock is held (Work.FailsIfHeld). Under that assumption, the checker excuses a replica that fails
+// before it has worked. The note is added even if no replica was excused.
 func (e *Planner) noteFailsIfHeld() {
 	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.Plan(), assumed) {
@@ -181,16 +181,17 @@ func (e *Planner) adoptViolations() {
 }
 
 // AddSupported plans each of the given probes whose fault can be injected with this backend and its
-// protocol. It records the faults of the remaining probes as unsupported. If the user has selected
-// probes (e.Only), it also plans those that the backend cannot inject.
+// protocol. It records the faults of the remaining probes as unsupported.
 func (e *Planner) AddSupported(probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // cannot fail, because the measurement has used the backend
-	lacks, _ := world.Lacks(kind, e.Subject)                // after an error here, an unsupported probe is planned, and fails when played
+	lacks, _ := world.Lacks(kind, e.Subject)                // after an error, unsupported probes may be planned, and fail when played
 	parsed := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return !q.Opaque })
 	conflicts := slices.ContainsFunc(e.Calm.Requests, func(q wire.Request) bool { return q.Conflicts })
 	for _, p := range probes {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
+			// The backend cannot inject the fault. If the user has selected probes (e.Only), this case
+			// is skipped, so that a selection can still find the probe.
 			e.Unsupported[p.FaultName()] = err.Error()
 		case faulttable.Describe(p.Fault.Effect).Answers && !parsed, faulttable.Describe(p.Fault.Effect).NeedsProtocol && !conflicts:
 			e.Unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"

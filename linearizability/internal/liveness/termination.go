@@ -91,8 +91,8 @@ func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
-// out. Only the stalls within p.Period before the call's return count. If an earlier timeout had
-// caused the error, the call would have returned earlier.
+// out. Only the stalls in the last p.Period of the call count. A timeout before then cannot be the
+// cause, because the call would have failed sooner.
 func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
 }
@@ -108,7 +108,8 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 		// hold ended or another client took the lock over.
 		_, lost := p.LostAt(h)
 		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
-		// It may also have expired unnoticed, or have been released by a thread that shares it.
+		// The lease may also have expired unnoticed. Or, if a client's threads share the lock, another
+		// thread may have released it.
 		return ended || p.UnavoidableExpiry(h) <= k.To || p.SharedWithThread(h)
 	})
 }

@@ -77,8 +77,8 @@ func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 			next, legal := m.step(state.(lockState), input.(step))
 			return legal, next
 		},
-		// Porcupine compares two states only if the same set of operations has led to both. That
-		// set determines the holders, so only the tokens can differ.
+		// Equal need not compare the holders. Porcupine compares two states only if the same
+		// operations, in any order, have led to both. Such states have the same holders.
 		Equal:         func(a, b any) bool { return a.(lockState).tokens == b.(lockState).tokens },
 		DescribeState: func(state any) string { return describeHolders(state.(lockState).holders) },
 	}, ops

@@ -15,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A stored is one value of a lock's data, with the event in which a holder read or wrote the value.
+// The type "stored" is one value of a lock's data, with the event in which a holder read or wrote
+// the value.
 type stored struct {
 	value int64
 	at    int // the index of the event
@@ -112,8 +113,8 @@ func (x *checker) dataUses() map[int64]*dataUse {
 	return uses
 }
 
-// add updates u with e, which is event i of the history: a read of the data, the invoke or the
-// confirmation of a change, or a successful release.
+// add updates u with e, which is event i of the history. The event must be an OpLoad, an OpStore, or
+// a successful release.
 func (u *dataUse) add(i int, e *history.Event) {
 	switch {
 	case e.Op == history.OpLoad:
@@ -138,7 +139,7 @@ func (u *dataUse) add(i int, e *history.Event) {
 }
 
 // dataViolation returns the violation for a holder that read an impossible value, use.found. The
-// second argument is the latest value that the data is known to have had.
+// argument "last" is the latest value that the data is known to have had.
 func (x *checker) dataViolation(use *dataUse, last stored) verdict.Property {
 	e := &x.Events[use.found.at]
 	before := &x.Events[last.at]

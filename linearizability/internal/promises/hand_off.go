@@ -37,9 +37,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// A short stall of the host extends a time limit, but cannot make a request fail. So keep only
-		// the long stalls, which p.Disturbed includes. This applies only to a history that does not
-		// record how many requests each call sent. In other histories, every stall stays in f.faults.
+		// Leave the short stalls of the host out of f.faults, because they cannot make a request fail.
+		// The long stalls remain, as a part of p.Disturbed. (A history that records how many requests
+		// each call sent keeps all stalls.)
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -78,11 +78,11 @@ type handOffChecker struct {
 	p *history.Params
 	// limit is how long a free lock may take to reach a waiter; see handOffLimit.
 	limit time.Duration
-	// The field excluded has the intervals in which a client was disturbed or the host stalled, sorted
-	// by start. That time is not counted when a client's wait is timed.
+	// The field "excluded" has the intervals in which a client was disturbed or the host stalled,
+	// sorted by start. That time is not counted when a client's wait is timed.
 	excluded []history.Interval
-	// The field faults has the intervals in which a client's requests may have failed. They are the
-	// same as in the field excluded, except that short stalls of the host may be left out.
+	// The field "faults" has the intervals in which a client's requests may have failed. It equals
+	// "excluded", except that short stalls of the host may be left out.
 	faults []history.Interval
 	// free has the result of freeTimes for each lock, by name.
 	free map[string][]index.Span
@@ -104,8 +104,8 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	case !f.undisturbed(k.Client, k.From, until), slowLink(f.p, k.Client):
 		why = index.ExemptDisturbed
 	}
-	// Visit the free intervals that overlap the wait. Do so even if the wait is exempt so far. The
-	// time in which its client was disturbed is subtracted, and the rest may still be too long.
+	// Visit the free intervals that overlap the wait. Do so even if the client was disturbed, because
+	// the undisturbed part of its wait may still be too long.
 	times := f.free[k.Lock]
 	first, _ := slices.BinarySearchFunc(times, k.From, func(f index.Span, at time.Duration) int { return cmp.Compare(f.To, at) })
 	for _, free := range times[first:] {
@@ -185,7 +185,7 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	return free
 }
 
-// held returns the interval in which the grant l.Grants[k] may have occupied the lock.
+// The method "held" returns the interval in which the grant l.Grants[k] may have occupied the lock.
 //
 // A grant that was not released occupies the lock until the next grant, and not only until its
 // lease expires. The reason is that a waiter may measure the ttl on its own clock, from when it
@@ -204,10 +204,11 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	// reach the store (ReleaseProvesNothing). Their release counts only if no fault can have hit it.
 	freed := g.Release.Succeeded() &&
 		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
-	// Do not rely on the release if two doubts come together. The acquire may have been given a lease
-	// that its client already had (Reacquired), and tampering or another call of the client may have
-	// ended that lease before the release (MayEndEarly). The lock may then stay taken after the
-	// release.
+	// The release may not have freed the lock if the client's leases may have been mixed up. That
+	// needs both of these:
+	//   - The acquire may have returned a lease that the client already had (Reacquired).
+	//   - Tampering or another call of the client may have ended that lease before the release
+	//     (MayEndEarly).
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Span{From: from, To: g.Release.ReturnedAt()}
 	}
@@ -260,25 +261,26 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 		// none, so the acquire can have taken the lock only in its last f.limit.
 		from = max(t.From, t.Finished-f.limit)
 	}
-	// A client that keeps running and gets prompt replies has f.limit after the call's return to free
-	// what it may have taken. A revived attempt has no such limit.
+	// If the client keeps running and gets prompt replies, it must free whatever the acquire took
+	// within f.limit after the call. That does not apply to a revived attempt, which stands for a
+	// request that arrives after the call has returned.
 	released := t.Finished + f.limit
 	if t.Returned() && !t.Revived && f.x.measured(t.Ended) &&
 		f.undisturbed(t.Client, t.Finished, released) && !f.x.crashesBy(t, released) {
 		return index.Span{From: from, To: released}
 	}
-	// Otherwise the lock may stay occupied until the client has undone the acquire's writes, or until
-	// a writer takes the lock over. A write of the acquire may still reach the store for as long as
-	// the client is disturbed. So a takeover counts only once the client has run undisturbed for
-	// f.limit after the call.
+	// Otherwise the lock may stay occupied until a writer takes it over, or until the client has
+	// undone the acquire's writes (withdrawnBy).
+	//
+	// An early takeover proves nothing, because a delayed write of the acquire may still arrive after
+	// it. So count only a takeover after the client has run undisturbed for f.limit since the call.
 	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
 
-// responsive reports whether the client got prompt replies during an interval: no fault affected the
-// client, and the server was not slow. The second argument is the time at which the interval begins.
-// The third is not a time, but the index of the event that ends the interval. That event must be the
-// result of one of the client's calls.
+// responsive reports whether the client got prompt replies from the time "from" until one of its
+// calls returned: no fault affected the client, and the server was not slow. The argument "at" is
+// not a time, but the index of the event with which that call returned.
 func (f *handOffChecker) responsive(client int, from time.Duration, at int) bool {
 	return f.x.measured(at) && f.undisturbed(client, from, f.x.Events[at].Time())
 }

@@ -15,8 +15,8 @@ import (
 // A checker is the state of the check of one property. It embeds the index of the history.
 type checker struct {
 	*index.Index
-	// The field pass has the history as a timeline. Its methods, such as the search for overlapping
-	// holds, are shared with the packages safety and liveness.
+	// The field "pass" has the history as a timeline. It lets the checker use the same helpers as the
+	// packages safety and liveness, such as the search for overlapping holds.
 	pass *timeline.Pass
 	// tally counts the cases of the property. It points to pass.Tally.
 	tally *index.Tally
@@ -26,10 +26,11 @@ type checker struct {
 	placesOf map[*index.Lock][]place
 }
 
-// violate records a violation that happened on the given lock at the given time. size is how long
-// the violation lasted or by how much a limit was missed, or 0 if neither applies. events are the
-// events that show the violation, in any order; entries of -1 are ignored. format and args describe
-// the violation in one sentence.
+// violate records a violation that happened on the given lock at the given time.
+//
+//   - "size" is how long the violation lasted or by how much a limit was missed, or else 0.
+//   - "events" has the events that show the violation, in any order. Entries of -1 are ignored.
+//   - "format" and "args" describe the violation in one sentence.
 func (x *checker) violate(lock string, at, size time.Duration, events []int, format string, args ...any) {
 	x.violations = append(x.violations, verdict.Property{
 		Verdict: verdict.Violation,
@@ -46,9 +47,9 @@ func (x *checker) violate(lock string, at, size time.Duration, events []int, for
 // size.
 const first, worst = "first", "worst"
 
-// The method result returns the result of the check. If no violation was recorded, the result is OK,
-// and format and args give its detail. Otherwise the result gives the number of violations, and
-// describes one of them. The first argument, "first" or "worst", says which one.
+// The method "result" returns the result of the check. If no violation was recorded, the result is
+// OK, and "format" and "args" give its detail. Otherwise the result gives the number of violations,
+// and describes one of them. The argument "which", either "first" or "worst", chooses that one.
 func (x *checker) result(which, format string, args ...any) verdict.Property {
 	if len(x.violations) == 0 {
 		return verdict.Property{Verdict: verdict.OK, Detail: fmt.Sprintf(format, args...)}
@@ -68,10 +69,9 @@ func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
-// ofOneHolder returns a map whose keys are the properties that assume a single holder, and so cannot
-// be checked for a semaphore. A value says whether the lock has promised that property. It is always
-// false for a property that has no promise of its own. Check uses the value only to choose between
-// the reasons "cannot be checked" and "not promised".
+// ofOneHolder returns the properties that assume a single holder, and so cannot be checked for a
+// semaphore. They are the keys of the map. A value is true if the lock has explicitly promised the
+// property. The value affects only the wording of the result "not applicable".
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
 		verdict.ProtectedEffectFenced:   false,
@@ -87,7 +87,7 @@ func ofOneHolder(p *history.Promises) map[string]bool {
 // Check checks one property against the history in the given pass, and returns the result with its
 // evidence. The caller fills in the Name and Class of the result.
 //
-// The argument property must be a name in [Properties] other than mutual exclusion, which package
+// The argument "property" must be a name in [Properties] other than mutual exclusion, which package
 // safety checks. Each call needs a new pass, because the cases are counted in pass.Tally.
 func Check(pass *timeline.Pass, property string) verdict.Property {
 	p := &pass.Params

@@ -76,8 +76,8 @@ func tryLimit(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
-// lateCall records the violation that the call k had not returned when it was due. The second and
-// third arguments are the results of limitOf.
+// lateCall records the violation that the call k had not returned when it was due. The arguments
+// "from" and "limit" are the results of limitOf.
 func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	until := k.Finished
 	events := []int{k.Began, k.Ended}
@@ -97,7 +97,8 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	} else if x.Events[k.Ended].Op == history.OpCrash {
 		end = "had not returned when its client crashed at"
 	}
-	// Cite the event with which the caller gave up, unless that is the close of the whole client.
+	// Cite the event with which the caller gave up, if it names the same lock. The close of a whole
+	// client names no lock, and is left out.
 	if k.GiveUpEvent >= 0 && x.Events[k.GiveUpEvent].Lock == k.Lock {
 		events = append(events, k.GiveUpEvent)
 	}

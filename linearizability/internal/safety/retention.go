@@ -26,7 +26,7 @@ var retentionRules = []timeline.Rule{
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
 func leaseRetained(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		if h.Grant.ID == 0 { // h is the work of a replica, whose grants are not visible
+		if h.Grant.ID == 0 { // h is not a real grant, but a time in which a replica worked
 			continue
 		}
 		switch at, lost := p.LostAt(h); {
@@ -44,9 +44,9 @@ func leaseRetained(p *timeline.Pass) {
 // a stall delayed the acquire. The typical bug is a lock that counts its lease from the start of a
 // long wait, and not from the attempt that succeeded.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	// Find when the attempt that succeeded began, because only a stall since then matters. An
-	// attempt may take several requests. Assume that it includes every request that came up to
-	// p.Lease before the last one.
+	// Find when the successful attempt began, because an earlier stall cannot have used up the lease.
+	// An attempt may take several requests. Assume that it began with the earliest request that is
+	// within p.Lease of the client's last request.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.
@@ -69,12 +69,12 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 // The symptom is a warning if the holder had faults that a good lock would have survived, and a
 // violation if the holder had no fault.
 func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
-	// Include faults up to one request timeout later. The holder may have learned of the loss by
-	// asking whether its lease is valid. The recorded time is then the start of that query, and a
-	// fault may have hit the query while it ran.
+	// Include the faults that begin up to one request timeout after "at". If the holder learned of the
+	// loss by asking about its lease, "at" is when that query began. A fault may have hit the query
+	// later, while it ran.
 	faults := faultsOf(p, h, at+p.RequestTimeout)
-	// A fault explains the loss, unless it is a wrong clock or a brief network fault. A lock should
-	// survive those two.
+	// A fault explains the loss, with two exceptions that a lock should survive: a wrong clock, and a
+	// network fault that is brief enough to leave time for a renewal.
 	explains := func(f timeline.Fault) bool {
 		// Any fault that begins during the release explains why the release reports a loss. The
 		// first request may have freed the lock, so that the retry finds the lease gone.

@@ -47,9 +47,8 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that the script of a probe made. It is empty for other histories.
 	Calls []*index.Call
-	// Faults has the faults of a probe, and is empty for other histories. The crash of a library's
-	// client is among them. The crash of a replica is not, because the history has no OpCrash for
-	// it.
+	// Faults has the faults of a probe, and is empty for other histories. They include the crash of a
+	// library's client (OpCrash), but not the crash of a replica, which is recorded as an exit.
 	Faults []Fault
 
 	// requests has, for each client, the events that record its requests to the server. It is nil
@@ -85,8 +84,8 @@ func (t *Timeline) readProbe() {
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
-		// A successful claim without a TTL is a replica's release of the lock. Count it as a
-		// request.
+		// An OpClaim is a replica's write of the lock's record. If it succeeded and has no TTL, it
+		// released the lock. Count such a release as a request.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
@@ -273,8 +272,8 @@ func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...index.Span) bool {
 	return p.Running(from, to, gaps...) > bound
 }
 
-// Exempts returns its first argument. If that is true, Exempts also counts one case with the given
-// exemption in p.Tally. A rule can thus test for an exemption and count it in one condition.
+// Exempts returns the argument "exempt". If that is true, Exempts also counts one case in p.Tally as
+// exempt for the reason "why". A rule can thus test for an exemption and count it in one condition.
 func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	if exempt {
 		p.Tally.Count(why)
