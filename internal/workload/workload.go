@@ -16,8 +16,9 @@
 // # Adding a workload
 //
 // Make a folder with a type that implements Workload, and add one line to package
-// workload/registry. A type that embeds [Defaults] needs only four methods, and a function that plays
-// a probe. The file internal/explore/example_test.go has a complete workload to copy.
+// workload/registry. If the type embeds [Defaults], it needs only the methods Kind, Takes,
+// NewPlayer and Explore. The function [NewPlayer] makes a player from a function that plays one
+// probe. The file internal/explore/example_test.go has a complete workload to copy.
 //
 // A subject has only one workload. If a new workload accepts a subject that an old one used to
 // test, the old workload's probes no longer run for that subject.
@@ -28,9 +29,9 @@
 // A workload that measures nothing leaves the profile zero. The checker then assumes that a lease
 // lasts for the ttl, is not renewed, and has no loss signal.
 //
-// Code that plays a probe only acts and records, and never decides a verdict. Therefore only the
-// files workload.go, plan*.go and name*.go of a workload may import this package or read verdicts.
-// A test in tools/archtest enforces that restriction.
+// Code that plays a probe only acts and records, and never decides a verdict. To keep it so, only
+// the files workload.go, plan*.go and name*.go of a workload may import this package or read
+// verdicts. A test in tools/archtest enforces that restriction.
 package workload
 
 import (
@@ -126,8 +127,7 @@ func (p funcPlayer) Play(ctx context.Context, s scenario.Scenario, _ Assignment)
 
 func (funcPlayer) Lane(script.Probe) Lane { return MainLane }
 
-// Workers returns MaxWorkers. In practice, how busy the host is then limits how many probes run at
-// once.
+// Workers returns MaxWorkers. Fewer probes may run at once if the host is busy.
 func (funcPlayer) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
 
 func (funcPlayer) Isolated() bool { return false }

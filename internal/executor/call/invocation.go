@@ -14,7 +14,7 @@ type Invocation struct {
 	//
 	//	OpAcquire    acquire Lock
 	//	OpInspect    look up the holder of Lock
-	//	OpRelease    release Grant, after its inner lease if it has one
+	//	OpRelease    release Grant, but first its inner lease (see OpReenter) if it has one
 	//	OpRepeat     repeat a release of Grant that has failed
 	//	OpExpire     leave Grant to expire, without a release
 	//	OpExtend     renew Grant by an explicit call
@@ -39,9 +39,9 @@ type Invocation struct {
 	// GiveUpAfter, if positive, makes the caller cancel an acquire after this time on the client's
 	// clock. It is ignored if Options.WaitLimit is set.
 	GiveUpAfter time.Duration
-	// GiveUpAtWrite makes the caller cancel the acquire as soon as the acquire sends its first write
-	// of the lock's record. The lock must then undo a write that is still on its way to the store.
-	// The field has no effect unless GiveUpAfter or Options.WaitLimit is set.
+	// GiveUpAtWrite makes the caller give up early, as soon as the acquire first writes the lock's
+	// record. This tests whether the lock cleans up after a write that is still on its way to the
+	// store. The field has no effect unless GiveUpAfter or Options.WaitLimit is set.
 	GiveUpAtWrite bool
 	// Body, if set, makes an acquire use the locker's Do method (subject.Doer), which acquires the
 	// lock, runs Body, and releases the lock.

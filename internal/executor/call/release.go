@@ -46,8 +46,8 @@ func (g *Grant) beginRelease(process int) bool {
 }
 
 // recordRelease records the return of a release whose invoke was recorded by beginRelease. The
-// argument requests is the number of requests that the release sent to the store, or 0 if that is
-// unknown.
+// argument "requests" is the number of requests that the release sent to the store, or 0 if that
+// number is unknown.
 func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32) {
 	e := g.event
 	e.Op = history.OpRelease
@@ -81,9 +81,9 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	case !recorded:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
-		// A lock should not signal a loss after a successful release, so record any such signal.
-		// Only a program's signal is unambiguous. A lease in this process signals a loss by
-		// canceling its Lost context, which the lease may also do after a normal release.
+		// A lock should not signal a loss after a successful release, so record any such signal. That
+		// is possible only for a program. A lease in this process signals a loss by canceling its
+		// Lost context, but a normal release may cancel that context too.
 		if r, ok := g.lease.(subjects.Remote); ok {
 			r.OnLossAfterRelease(func() { c.record(g.eventOf(history.OpLost, history.Info)) })
 		}
@@ -102,8 +102,8 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	return err
 }
 
-// abandon performs an invocation with OpExpire: it notes that the holder is leaving the lease to expire,
-// and will not release it. A close of the locker may still release the lease.
+// abandon performs an invocation with OpExpire. It marks g as a grant that its holder will not
+// release, so that the lease is left to expire. A close of the locker may still release the lease.
 func (g *Grant) abandon() {
 	g.poll()
 	g.c.mu.Lock()

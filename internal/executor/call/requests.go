@@ -43,9 +43,10 @@ type requestCounter struct {
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// The key and the expected revision of the last CompareAndSwap that succeeded or conflicted, or
-	// nil. After either result the key does not have that revision, so no other write that expects
-	// it can be applied.
+	// The field "answered" has the key and the expected revision of the last CompareAndSwap that
+	// succeeded or conflicted. It is nil if there was none. After a success or a conflict, the key
+	// does not have the expected revision. So no other write that expects that revision can be
+	// applied.
 	answered atomic.Pointer[version]
 }
 
@@ -69,9 +70,9 @@ func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *req
 // extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
 func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
 
-// The method since is like the method sent, but for a later operation that shares the counter, such
-// as a renewal. It takes the true time at which that operation began, and the counter's value at
-// that time.
+// The method "since" is like "sent", but counts only the requests of a renewal or of another
+// operation that reuses the counter of an earlier call. "from" is the true time at which the
+// operation began, and "before" is the counter's value at that time.
 func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	if !n.health.healthySince(from) {
 		return 0
@@ -79,10 +80,10 @@ func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	return n.Load() - before
 }
 
-// A serverHealth tracks since when a real server has responded to every request. On a slow server,
-// requests time out even without a fault, and the lock repeats them. A write that timed out may
-// also be applied late, and then disturb all clients for up to one ttl. Request counts from such a
-// time say nothing about the lock.
+// A serverHealth tracks whether a real server has recently left a request without a response.
+// Request counts from such a time say nothing about the lock: on a slow server, requests time out
+// even without a fault, and the lock repeats them. A write that timed out may also be applied late,
+// and then disturb all clients for up to one ttl.
 //
 // The simulator needs no such tracking, because only faults delay its responses.
 type serverHealth struct {
@@ -139,8 +140,9 @@ func (s countingStore) observe(n *requestCounter, key string, err error) {
 	// A response about the lock's record ends any doubt about an earlier write. A response about an
 	// auxiliary key, such as a waiter's ticket, says nothing about the record.
 	//
-	// In a shared acquire, a response about any key ends the doubt. A shared holder has the lock
-	// only while its own auxiliary key exists, so deleting that key makes the write harmless.
+	// In a shared acquire, a response about an auxiliary key ends the doubt too. A reader has the
+	// lock only while its own auxiliary key exists. So a reader can make its write of the record
+	// harmless by deleting that key, without looking at the record again.
 	if n != nil && isAnswer(err) && (n.shared || !lock.IsAuxiliary(key)) {
 		n.inDoubt.Store(false)
 	}
@@ -203,8 +205,8 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	if n == nil || lock.IsAuxiliary(key) {
 		return rev, err
 	}
-	// A write without a response is in doubt. The exception is a write that the lock sent twice:
-	// once one copy has succeeded or conflicted, the other copy can no longer be applied.
+	// A write without a response is in doubt, unless the lock sent the write twice and the other
+	// copy has succeeded or conflicted. The unanswered copy can then no longer be applied.
 	if err == nil || errors.Is(err, lock.ErrConflict) {
 		n.answered.Store(&version{key, old})
 	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {

@@ -33,8 +33,8 @@ const (
 // population draws from the scenario's seed whether the run is a crowd, a fleet or neither. p has
 // the subject's promises.
 //
-// A run can be a crowd only if the subject has the promise MaxRoundTrip. That promise says that a
-// holder whose round trips take at most that long keeps its lease, whatever other clients do.
+// A crowd tests whether a holder keeps its lease whatever other clients do. So a run can be a crowd
+// only if the subject promises that, by declaring a MaxRoundTrip; see copesWithDistance.
 func (s Scenario) population(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
@@ -158,9 +158,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 	if r.Choose("world/uneven", 1000) >= s.Workload.Uneven {
 		return clients[:1], 0
 	}
-	// Choose one of the three ways. The first two are not used if the clients have their own lease
-	// settings (s.Leases). A client may then have a short request timeout, which those two ways
-	// could exceed.
+	// Choose one of the three ways. If the clients have their own lease settings (s.Leases), always
+	// take the third. A client may then have a short request timeout, and with the first two ways
+	// its requests could take longer than that timeout.
 	switch kind := choose(3); {
 	case kind == 0 && s.Leases == nil:
 		// Slow round trips with little contention: either c0 alone is far away, or all clients are.
@@ -187,9 +187,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 	default:
 		// c0 is far away, while c1 and perhaps others are near the store and take very short turns.
-		// CrashLooping is drawn less often than the other behaviors, and is given only to c1. The
-		// reason is that its many crashes make the lock's record grow, and a large record is slow
-		// to simulate.
+		//
+		// CrashLooping is slow to simulate, because its many crashes make the lock's record grow. So
+		// it is drawn less often than the other behaviors, and is given only to c1.
 		near := []Behavior{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {

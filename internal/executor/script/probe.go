@@ -18,14 +18,14 @@ type Probe struct {
 	Script string `json:"script"`
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is the first fault, or the zero Fault in a run without one. The fault is made ready to
-	// fire at the start of the step that Point names. Its fault.Trigger selects the request at
-	// which it fires, by counting the victim's requests from the start of that step.
+	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed at the
+	// start of the step that Point names. Its fault.Trigger selects the request at which it fires,
+	// by counting the victim's requests from the start of that step.
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
-	// The field Then is the name of the continuation, a Sequence whose calls are made after the
-	// first fault has ended. It is empty if the probe has no continuation.
+	// "Then" is the name of the continuation, a Sequence whose calls are made after the first fault
+	// has ended. It is empty if the probe has no continuation.
 	Then string `json:"then,omitempty"`
 	// Second is the second fault, or zero. It usually hits a request that the victim sends only
 	// because of the first fault, such as a retry.
@@ -38,8 +38,8 @@ type Probe struct {
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
-// Second describes the second fault of a probe. The second fault becomes ready to fire together
-// with the first fault, but fires at a later request.
+// Second describes the second fault of a probe. Both faults are armed at the same time, but the
+// second fires at a later request.
 type Second struct {
 	// Index is used in the name of the probe. It is the position, from 1, of the request that the
 	// second fault hits, among the requests that the first fault has caused.
@@ -55,9 +55,9 @@ type Second struct {
 // Point is the place in a script at which a fault begins: a request of the victim, or the start of
 // a step.
 type Point struct {
-	// Step identifies the step in the probe's name. It is normally the step's own name, such as
-	// "release". If the probes of another script already use that name, Step is the name of this
-	// probe's script instead.
+	// Step is the first part of the probe's name. It is normally the name of the step, such as
+	// "release". But several scripts may have a step of that name, and only one script can use it.
+	// For the other scripts, Step is the name of the script.
 	Step string `json:"step"`
 	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
 	// is 0 for a fault that begins with the step, and not at a request.

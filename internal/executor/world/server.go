@@ -23,12 +23,13 @@ type Server struct {
 	// namespace names the bucket, table or directory that contains the data of all worlds on this
 	// Server.
 	namespace string
-	// secrets masks passwords and tokens in messages from the server, from the server's client
-	// library and from the subject.
+	// The redactor "secrets" masks passwords and tokens in messages from the server, from the
+	// server's client library and from the subject.
 	secrets *redact.Redactor
 	// pool has the child processes that the clients of several worlds share.
 	pool pool
-	// closing counts the closed worlds that have not closed their proxies yet; see Live.Close.
+	// A world's proxies may stay open for a while after Live.Close has returned. "closing" counts
+	// the worlds in that state.
 	closing sync.WaitGroup
 }
 
@@ -54,8 +55,9 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 		Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()),
 		PingEvery: s.TTL.D() / 2,
 	}
-	// A server whose clock can be set runs more slowly, so ask for one only if it may be needed.
-	// Only probes set the server's clock, and a lock that uses a Store never depends on that clock.
+	// Ask for a server whose clock can be set only if the run may need one, because such a server is
+	// slower. A random run never sets the server's clock. A lock that uses a Store never depends on
+	// that clock.
 	o.ClockFaults = s.Kind.IsProbe() && subject.RealServer
 	// Each probe of an application has a server of its own, which needs a settable clock only if
 	// the probe's fault sets that clock.

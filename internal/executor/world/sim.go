@@ -24,8 +24,8 @@ type Sim struct {
 	log *wire.Log
 	// fail cancels the context that Run gives to its callback, main. It is nil before Run.
 	fail context.CancelCauseFunc
-	// facts collects, as the simulator reports them, the clients' writes and the changes that
-	// something other than a client made to records.
+	// facts collects two things that the simulator reports during the run: the clients' writes, and
+	// any tampering with records.
 	facts Facts
 	// stuck is set if the simulator gave up on a task (a simulated goroutine) that never yielded.
 	// That task may still be running.
@@ -224,8 +224,8 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 	var arm func(until time.Duration)
 	arm = func(until time.Duration) {
 		if armed {
-			// An alarm for an earlier time is pending. That alarm will call nextExpiry and set the
-			// next alarm, so none is needed now.
+			// An alarm is already pending. When it goes off, it calls nextExpiry and sets the next
+			// alarm, so no new alarm is needed now.
 			return
 		}
 		armed = true
@@ -237,9 +237,9 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 			}
 		})
 	}
-	// Set the first alarm for now, and leave it to that alarm to look up the expiry. A task that
-	// looked it up here could be paused before it had set the alarm. An expiry during the pause
-	// would then be noticed too late.
+	// Let the first alarm go off at once, and look up the expiry in that alarm. Looking it up here
+	// would be unsafe: the client could be paused between the look-up and setting the alarm, and an
+	// expiry during that pause would be noticed too late.
 	arm(m.Local())
 	rt := m.Runtime()
 	lost := l.Lost()
@@ -257,6 +257,6 @@ func (m *simMachine) ReachedAt(local, now time.Duration) (at time.Duration, ok b
 	return now, m.Local() >= local
 }
 
-// CertainUntil implements Machine. It returns the time of the later poll, because Watch polls a
-// lease at the very instant at which the lease changes.
+// CertainUntil implements Machine. It returns "now", the time of the poll that saw the change. That
+// is exact, because Watch polls a lease at the very instant at which the lease changes.
 func (m *simMachine) CertainUntil(_, now time.Duration) time.Duration { return now }

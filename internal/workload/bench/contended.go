@@ -15,12 +15,12 @@ import (
 // interval.
 const maxQueues = 8
 
-// handOffs measures the case HandOff with n clients. It adds samples to t until it has enough of
-// them or its time is up, as set by w.
+// handOffs measures the case HandOff with n clients. It adds samples to t until w says to stop.
 func (a *acquirer) handOffs(n int, w window, t *tally) {
-	// Limit the number of locks, so that the waiters' polls keep the server busy for at most half
-	// of the time. The estimate assumes that each of the n clients polls each lock once in
-	// a.PollEvery, and that a poll costs half as much as an acquire and release.
+	// Limit the number of locks, so that the waiters' polls do not overload the server. In each
+	// a.PollEvery, the n clients poll each lock about n times. Assume that a poll takes half of
+	// a.idleCycle, the time of an acquire and release. With a.PollEvery/(n*a.idleCycle) locks, the
+	// polls then keep the server busy for half of the time.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
 	a.each(queues, func(int) {
 		lock := a.NewLock()
@@ -40,9 +40,8 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	}
 	defer a.each(n, func(i int) { _ = queue[i].Release(a.limit) })
 
-	// The function next waits for a grant to any client other than the given one. It returns the
-	// new holder, or -1 if no grant comes in time. Pass the previous holder, or -1 if there is
-	// none.
+	// The function "next" waits for a grant to any client other than "not", which is the previous
+	// holder, or -1 if there is none. It returns the new holder, or -1 if no grant comes in time.
 	next := func(not int) (i int) {
 		a.Until(a.limit, func() bool {
 			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool {
@@ -87,8 +86,8 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 const burstHold = time.Millisecond
 
 // bursts measures the case Burst with n clients. In a burst, all n clients ask for one free lock at
-// the same moment. Bursts are repeated until t has enough samples or the time is up, as set by w.
-// They also end once a client has not been granted the lock in time.
+// the same moment. Bursts are repeated until w says to stop, or until a client has waited for the
+// lock in vain.
 func (a *acquirer) bursts(n int, w window, t *tally) {
 	lock := a.NewLock()
 	// Use the lock once, so that the first burst does not include the cost of creating it.

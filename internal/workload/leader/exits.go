@@ -31,8 +31,9 @@ type lifetime struct {
 	firstWork, lastWork int64
 }
 
-// lifetimes returns the lifetimes of the processes in h, in the order of their starts. It reads h
-// only up to the first fault other than a crash, because any later failure may be due to that fault.
+// The function "lifetimes" returns the lifetimes of the processes in h, in the order of their
+// starts. It stops reading h at the first fault, because any later failure may be due to that
+// fault. A crash does not count as such a fault.
 func lifetimes(h history.Events) (all []*lifetime) {
 	current := map[int]*lifetime{}
 	for _, e := range h {
@@ -106,15 +107,15 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
-			// If the rejected request was an attempt at work, the process failed in its work, and
-			// not in taking the lock. The cases below apply the same test to SQL errors.
+			// If the rejected request was an attempt at work, the process failed in its work, and not
+			// in taking the lock. The same goes for the SQL errors below.
 			return c.Attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 			// The request succeeded, or its error merely follows from an earlier error. Look further
 			// back.
 		case slices.Contains(duplicateErrors, code[1]):
-			// A duplicate key means a held lock only for an INSERT, because replicas that race to
-			// create a table get the same error.
+			// A duplicate key may mean a held lock only if the request was an INSERT. Other statements
+			// get the same error for other reasons, for example if replicas race to create a table.
 			return q.Op != "INSERT" || c.Attempts(q)
 		default:
 			// An error that a held lock does not produce, such as a deadlock, is another cause.
@@ -137,10 +138,12 @@ func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Reque
 	return l.firstWork == 0 && slices.ContainsFunc(all, holds) && !c.failedOtherwise(l, requests)
 }
 
-// wasRefusedLock reports whether the process l failed, before any work, because the store refused
-// its last request for a lock or a lease. Its requests must show no other cause. Unlike heldOut,
-// this method does not look for a holder that ran at the same time. The refusal is evidence enough.
-// Besides, the holder may have exited already and left its lease behind.
+// wasRefusedLock reports whether the process l failed because the store refused its last request
+// for a lock or a lease. That is the case only if l never worked, and its requests show no other
+// cause.
+//
+// Unlike heldOut, this method does not look for a holder that ran at the same time as l. The
+// refusal is evidence enough, and the holder may have exited earlier and left its lease behind.
 func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
 		if l.sent(q) && (q.Lease > 0 || q.Takes != wire.Hold{}) {
@@ -174,14 +177,14 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 			return false
 		}
 	}
-	// A job might also fail merely because it cannot run a second time. So for a job, the failure
-	// counts only if it is confirmed.
+	// A job might also fail merely because it cannot run a second time. So a job needs further
+	// evidence that the lock was the cause, which the variable "confirmed" records.
 	return failed && (confirmed || !job)
 }
 
 // failsIfHeldLater is like failsIfHeld, but for any run of a job. It is needed because the first
-// run may show no failure: the second replica may start after the lock is free again, or may get
-// the lock before giving up.
+// run may show no failure. In that run, the second replica may have started after the lock was free
+// again, or may have got the lock after a short wait.
 //
 // A held lock must be able to explain every failure in the run, and at least one failure must
 // clearly be due to the lock. startup is the time from the start of a process to its first unit of
@@ -208,15 +211,15 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 // in such a race, for example to create a table, is a bug that must be reported.
 func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
 	// It was no race if l failed while another process was at work, and one of these is true too:
-	//   - l started late, when a process was already at work.
-	//   - l waited for so long that a process which had worked exited in the meantime.
+	//   - Some process was already at work when l started.
+	//   - l ran for so long that another process, which had worked, exited in the meantime.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
 	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
-	// The test above cannot succeed if a job's work is short compared with its start-up. A process
-	// that starts during the work is then not ready until the work is over. So assume that there
-	// was no race if a successful process worked for less than twice the start-up time.
+	// A job with short work may never meet those conditions: if l starts during the work, the work
+	// is over before l has finished starting up. So assume that there was no race if the work is
+	// short, that is, if a successful process worked for less than twice the start-up time.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
 		finished := o.firstWork > 0 && o.exit.Phase == history.OK
 		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)

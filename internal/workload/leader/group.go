@@ -23,13 +23,14 @@ func (g *group) lead(r *replica.Replica) {
 	works := func() bool {
 		s := r.Status()
 		if job {
-			// The fault must hit the job while it works, and a short job may be over as soon as its first
-			// request is answered. So one unit of work is enough. So is a request that will count as work
-			// if it succeeds, and that still awaits its reply.
+			// The fault must hit the job while it works, and a short job may be over as soon as its
+			// first request is answered. So go on after one unit of work, or even as soon as the job
+			// has sent a request that is meant as work.
 			return s.Units > 0 || g.AttemptsWork()
 		}
-		// Wait for replica.FirstUnits units, or for an exit after some work. The exit covers a short
-		// job in the first run, when the profile does not yet say that it is a job.
+		// Wait for replica.FirstUnits units, or for an exit after some work. The second condition is
+		// for the first run. The profile does not yet say whether the application is a job, and a
+		// short job may exit after fewer units.
 		return s.Units >= replica.FirstUnits || s.Units > 0 && s.Exits > 0
 	}
 	r.Start()
@@ -93,7 +94,7 @@ func (g *group) awaitWork(replicas ...*replica.Replica) {
 // the time that a replica needs to start and to do a unit of work.
 func (g *group) takeoverLimit() time.Duration {
 	m := g.probe.Profile
-	// The leader may notice a fault only at its next renewal, so allow for at least one interval
-	// between renewals.
+	// The leader may keep the lock until it notices the fault, which may be only at its next
+	// renewal. So allow at least one interval between renewals for the lock to become free.
 	return max(limits.NewTiming(m, g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()
 }

@@ -21,8 +21,8 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. replica.Group.Play describes the use of l and the
-// errors.
+// the caller must still pass to the checker. Play first waits until the Limiter l lets another
+// probe start. Its errors include those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire. It is
 // executor.ProbeNoTakeover if the fault killed the leader or kept it from renewing, and yet no
@@ -119,7 +119,8 @@ func (g *group) lineOp(_ *replica.Replica, line string) (op history.Op, record b
 }
 
 // noteRequest records the request q if it is a unit of work. The time of the unit is when q was
-// sent. noteRequest always returns true, which tells package replica not to pass q again.
+// sent. noteRequest always returns true, which tells package replica that q has been dealt with;
+// see replica.Hooks.Request.
 func (g *group) noteRequest(q wire.Request) bool {
 	if g.requests.IsWork(q) {
 		// Do not wait for the transaction of q to commit. After a rollback, withoutFalseWork removes the
@@ -142,12 +143,14 @@ func (g *group) addLeases(r *executor.Result) error {
 	c := g.requests
 	// Remove the units of work that were rolled back, or were really the lock's requests.
 	r.History = c.withoutFalseWork(r.History, r.Requests)
-	// Replicas that take turns at the work have no leader. But a long stall of the host can also make
-	// the work change hands, by letting a lease expire. So a run with such a stall proves nothing.
+	// Look for signs that the replicas take turns at the work, and so have no leader. Do not look in
+	// a run in which the host stalled for long. A stall can let a lease expire, and then the work
+	// changes hands even if there is a leader.
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
-	// Examine the first run even after a stall, because all later probes depend on that run.
+	// The first run is examined even if it stalled, because all later probes depend on that run.
 	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
-	// Another sign of taking turns is that a replica did the units that the victim skipped.
+	// It is also a sign of taking turns if another replica worked only in short gaps in the victim's
+	// work.
 	filled := steady && g.probe.HasFault() && fillsIn(*g.Params(), r.History)
 	if turns || filled {
 		return fmt.Errorf("%w: %w", executor.ErrSetup, ErrTakesTurns)
@@ -167,9 +170,10 @@ func (g *group) addLeases(r *executor.Result) error {
 	return nil
 }
 
-// assess notes in r if the probe did not test what it was meant to. That happens in two ways. Stalls
-// of the host may have hidden an overlap. Or the fault should have caused a takeover, but no standby
-// has worked.
+// assess checks whether the probe tested what it was meant to. If not, assess records the reason in
+// r. There are two such reasons:
+//   - Stalls of the host may have hidden an overlap.
+//   - The fault should have caused a takeover, but no standby has worked.
 func (g *group) assess(r *executor.Result) {
 	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }
 	switch {

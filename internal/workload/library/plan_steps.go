@@ -53,8 +53,9 @@ func (e *planner) planScripts() (sites []string) {
 		sites = append(sites, s.String())
 		generated = append(generated, s)
 	}
-	// The user may name a script that is longer than the generated ones. An earlier exploration may
-	// have found a bug in such a script, if it had spare time to try longer scripts.
+	// Also plan any script that the user has named (e.Only), even if it is longer than the generated
+	// ones. The user may have the name from an earlier exploration, which had spare time to try
+	// longer scripts.
 	for _, name := range e.Only {
 		if s, err := script.Parse(name); err == nil && s.Legal(e.abilities()) {
 			generated = append(generated, s)
@@ -75,8 +76,9 @@ func (e *planner) planScripts() (sites []string) {
 // planFirstProbes measures the lock, runs the sites without faults, and plans the probes with at
 // most one fault. Probes with a continuation or a second fault are planned later.
 //
-// It returns the requests of an acquire of a free lock, for checkProxied. It returns nil instead if
-// those requests vary between runs, or if they are file calls.
+// It returns the requests that an acquire of a free lock sends. checkProxied uses them to test that
+// the lock's requests go through the proxy. The result is nil if those requests vary between runs,
+// or if they are file calls.
 func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err error) {
 	if err := e.measure(ctx); err != nil {
 		return nil, err
@@ -107,15 +109,15 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.Select(e.lookUp); err != nil {
 		return nil, err
 	}
-	// If measuring showed that a crashed holder's lock is never freed, only the probe
-	// script.Crashed reports that. The other probes do not wait for an expiry, and may all pass. So
-	// run that probe even if the user has not selected it.
+	// Profile.Permanent means that the lock of a crashed holder is never freed. Only the probe
+	// script.Crashed reports that problem, and all other probes may pass. So run script.Crashed even
+	// if the user has not selected it.
 	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
 		x.SetOptional(false)
 	}
-	// If two subjects are tested together, only the contender runs the other subject. Many probes
-	// do not use the contender. So run one probe in which the two subjects compete, even if the
-	// user has not selected it.
+	// When two subjects are tested against each other, the contender alone runs the second subject,
+	// and many probes do not use the contender. So run one probe in which the two subjects compete,
+	// even if the user has not selected that probe.
 	if x := e.Find("B.acquire+A.try"); x != nil && e.Scenario.OtherSubject != "" {
 		x.SetOptional(false)
 	}
@@ -123,10 +125,9 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	return acquire, nil
 }
 
-// sampleWithoutStalls runs the scripts without a fault, as e.sample does. It repeats a script if
-// the host stalled in all of that script's runs, because such runs may lack requests. If that is
-// still so after workload.Attempts attempts, it marks the exploration as incomplete. It returns the
-// runs of the last attempt at each script.
+// sampleWithoutStalls runs the scripts without a fault, as e.sample does. If the host stalled in
+// every run of a script, it tries that script again, because such runs may lack requests. It
+// returns the runs of the last attempt at each script.
 func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (runs []*executor.Result, err error) {
 	for retry := 0; retry < workload.Attempts && len(scripts) > 0; retry++ {
 		again, err := e.sample(ctx, retry, scripts...)
@@ -137,6 +138,7 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 		runs = append(where(runs, settled), again...)
 		scripts = where(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
 	}
+	// These scripts stalled in every run of every attempt.
 	if len(scripts) > 0 {
 		e.Incomplete = cmp.Or(e.Incomplete, tooBusy)
 	}
@@ -144,7 +146,8 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 }
 
 // adoptSamples counts some of e.samples as runs of their probes, so that those probes need not run
-// again. The slice final has the samples that were made with the finished profile.
+// again. The argument "final" has the final samples, which are those made after the profile was
+// complete.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
 		x := e.Find(r.Scenario.Probe.Script)
@@ -160,8 +163,9 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 		if r.Outcome.Status == executor.ProbeViolation || isFinal && !x.Decided() {
 			e.Adopt(r)
 		}
-		// A sample that is not final may have had the wrong timing. So its probe runs again even if
-		// a sample was adopted, unless the probe is optional.
+		// A sample that is not final may have had the wrong timing, because its waits came from an
+		// incomplete profile. So let its probe run again, even if the probe already counts as run. An
+		// optional probe is not repeated.
 		if !isFinal && x.Ran() && !x.Optional() {
 			e.Repeat(x)
 		}
@@ -212,8 +216,8 @@ func (e *planner) noteUnnamedRequests(runs []*executor.Result) {
 }
 
 // planStep plans the probes of the named site, given the site's runs without faults. It returns the
-// requests that are points of the site's step. The result complete is false if no run reached the
-// step. It is also false if the step has requests that vary between runs or are repeated polls.
+// results of the method "points" for the site's step. If no run reached that step, it returns nil
+// and false.
 func (e *planner) planStep(name string, runs []*executor.Result) (points []request, complete bool) {
 	step := script.Probe{Script: name}.FindStep()
 	call := workload.Call{Step: step.Name, Site: step}
@@ -247,16 +251,17 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	}
 	before := e.Coverage.Requests
 	for i, at := range points {
-		// A point is known if an earlier site covers it. Normally that site must have this step
-		// with the same operations. If onlyNew is set, it is enough that the site sends the point's
-		// operation in the same kind of call.
+		// A point is known if an earlier site covers it, in either of the two ways below.
 		known := slices.ContainsFunc(e.Calls, func(c workload.Call) bool {
 			sameOps := slices.Equal(c.Ops, call.Ops) || at.File && sameFileCalls(c.Ops, call.Ops)
+			// The earlier site has a step of the same name, with the same operations.
 			sameStep := c.Site.Name == step.Name && sameOps
+			// The earlier site sends the point's operation in the same kind of call. That is enough
+			// only if onlyNew is set.
 			hasRequest := c.Site.Call == step.Call && slices.Contains(c.Ops, at.Op)
 			return sameStep || onlyNew && hasRequest
 		})
-		// Even a known step may get a few probes at its first request; see inEveryHold.
+		// The step's first request may get a few probes even if it is known; see inEveryHold.
 		if !known || i == 0 {
 			e.planPoint(script.Probe{Script: name, Point: script.Point{Step: call.Step, Index: i + 1}}, at, known)
 		}
@@ -273,9 +278,9 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	return points, complete
 }
 
-// The type request describes a point of a step. The zero value stands for the start of the step.
-// Any other value stands for a request of the victim: in the step, it is the nth request with its
-// operation, counted from 1.
+// The type "request" describes a point of a step. The zero value stands for the start of the step.
+// Any other value stands for a request of the victim. The field nth counts the step's requests that
+// have the same operation, from 1: for the second GET, nth is 2.
 type request struct {
 	wire.Request
 	nth int
@@ -337,23 +342,25 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 	}
 }
 
-// points returns the requests at which to probe a step. Normally these are the requests that the
-// step has in both the first and the last of the runs. The result complete is false if the step has
-// requests that vary between those runs or are repeated polls.
+// The method "points" returns the requests at which to probe a step. Normally these are the
+// requests that the step has in both the first and the last of the runs. The result "complete" is
+// false if some requests were left out, because they vary between those two runs or are repeated
+// polls.
 func (e *planner) points(step script.Step, runs []*executor.Result) (points []request, complete bool) {
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points = commonPoints(step, first, last)
 	complete = len(points) == len(first) && len(points) == len(last)
-	// If the two runs have no request in common, use the requests of one run. Their probes are then
-	// played or listed as not reached, instead of being dropped silently. A Secondary step can do
-	// without this, because it mostly sends the same requests as other steps.
+	// If the two runs have no request in common, use the requests of one run. Otherwise the step's
+	// requests would go untested without a word. This way, their probes are played or listed as not
+	// reached. A Secondary step needs no such fallback, because other steps cover most of its
+	// requests.
 	for _, sample := range [][]wire.Request{first, last} {
 		if len(points) == 0 && !step.Secondary {
 			points = commonPoints(step, sample, sample)
 		}
 	}
-	// A site holds the lock only briefly, and a later renewal may use another operation. So add the
-	// operations that were seen only in the samples of script.Hold, which holds the lock for longer.
+	// A site holds the lock only briefly, so its runs may lack an operation that only later renewals
+	// use. Take such operations from the samples of script.Hold, which holds the lock for longer.
 	longHold := script.Probe{Script: script.Hold}.Calls()
 	likeLongHold := step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(longHold)
 	if n := len(e.laterRenewals); likeLongHold && n > 0 {

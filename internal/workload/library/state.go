@@ -18,8 +18,8 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// status returns the status of an acquire. A nil acquire, which a halted player returns, counts as
-// failed.
+// status returns the status of an acquire. A halted player makes no calls, and returns nil in place
+// of an acquire. Such a nil acquire counts as failed.
 func status(a *executor.Acquisition) executor.Status {
 	if a == nil {
 		return executor.Status{State: executor.Done}
@@ -119,11 +119,11 @@ func (p *player) unaware(a *executor.Acquisition) bool {
 // mustSignalLoss reports whether the victim must get a loss signal once another client has been
 // granted the lock.
 func (p *player) mustSignalLoss() bool {
-	// Only a semaphore has more clients than the three roles. The extra clients hold its other
-	// permits.
+	// The lock is a mutex if the probe has only its three usual clients. The probe of a semaphore
+	// has extra clients, which hold the other permits.
 	mutex := p.scenario.Clients == len(p.of)
-	// A semaphore with fixed leases need not signal. The other client may have got the expired
-	// permit of a third client, while the victim still has its own permit.
+	// A semaphore with fixed leases need not signal, because a grant to another client does not show
+	// that the victim has lost its permit. The permit of a third client may have expired instead.
 	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
 }
 
@@ -141,10 +141,10 @@ func (p *player) hit(client int) bool {
 }
 
 // scope returns whom the faults so far have hit: a client of the given acquires (ThisClient), only
-// another client (OtherClient), or nobody (NoFault). The delay that whileBusy injects counts as a
-// fault of the victim. The checker's time limit for a call depends on the scope. It is longest for
-// ThisClient and shortest for NoFault.
+// another client (OtherClient), or nobody (NoFault). The checker's time limit for a call depends on
+// the scope. That limit is longest for ThisClient and shortest for NoFault.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
+	// The method whileBusy delays a request of the victim, and that delay counts as a fault too.
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
 	case slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return concerned(status(a).Client) }):
@@ -161,10 +161,10 @@ func (p *player) victimTimeout() time.Duration {
 	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
-// sessionAtRisk returns for how much longer the victim's session may still expire, after it missed
-// heartbeats during the fault. The result is 0 or less if there is no such risk, as after a crash or
-// a fault of a clock. The risk matters because the end of a session also ends leases that were
-// granted after the fault.
+// sessionAtRisk returns for how much longer the victim's session may expire because of heartbeats
+// that it missed during the fault. That matters because the end of a session also ends leases that
+// were granted after the fault. The result is 0 or less if there is no such risk, for example if
+// the fault was a crash or a wrong clock.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {
@@ -212,8 +212,8 @@ func (p *player) silent() bool {
 func (p *player) settled() bool {
 	// The victim reacts to the start of the fault, or to its end if it has ended.
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
-	// The victim has not settled while one of its calls has neither returned nor gone back to
-	// polling.
+	// The victim has not settled while one of its calls is in progress. An acquire that has gone
+	// back to polling does not count.
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
 	// Nor has it settled while a request that the fault hit has no reply.
 	inFlight := func(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }

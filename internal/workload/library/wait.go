@@ -42,9 +42,8 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 	if p.halted() {
 		return
 	}
-	// While p.stage is "arming", a fault that fires does not halt the player, so that the current
-	// step can still begin its call. A step waits only after it has begun that call. So the first
-	// wait ends the stage, and the fault may halt the player from then on.
+	// The stage "arming" keeps a fault from halting the player before the current step has begun its
+	// call. A step waits only after it has begun that call, so the stage can end here.
 	if p.stage == arming {
 		p.stage = inScript
 	}
@@ -98,15 +97,17 @@ func (p *player) queryLeases() {
 		if s.State != executor.Holding || s.Busy {
 			continue
 		}
-		// The script Hold is the one that measures whether leases are fixed, so in that script the
-		// deadline is assumed to move.
+		// Renewals may move the deadline of a lease that is not fixed. In the script Hold, assume
+		// that the deadline may move, because that script is what measures whether leases are fixed.
 		mayMove := !p.fixed() || p.probe.Script == script.Hold
-		// Once the fault has fired, ask every holder regularly. Before that, do so only if renewals
-		// may move the lease's deadline, because the history would otherwise not show the new one.
+		// Once the fault has fired, ask every holder regularly. Before the fault, ask regularly only
+		// if the lease has a deadline that may move. Without a query, the history would not show the
+		// new deadline.
 		regularly := p.first.fired() || s.Validity > 0 && mayMove
-		// A fault may delay the reply that grants the victim the lock. Another client's grant may
-		// then be recorded first, although the store made it later. So any grant to another client
-		// since the victim's acquire began may be later than the victim's grant.
+		// A fault may delay the reply that grants the victim the lock. The victim's grant then seems
+		// to be the last, although the store may have granted the lock to another client since. So
+		// assume that this has happened if another client got a grant after the victim's acquire
+		// began.
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked
 		})

@@ -38,8 +38,8 @@ func (Workload) NewPlayer(s workload.Setting) workload.Player {
 	l := labs{subject: s.Subject, lab: &executor.Lab{Backends: s.Backends}}
 	kind, _ := backend.Find(s.Backends, s.Backend) // if the backend is unknown, the first probe says so
 	// Give the probes that disturb their server a second server, so that they do not affect other
-	// probes. That is possible only if Lockproof starts the server itself, which is so for every
-	// server that can be restarted.
+	// probes. That is possible only if Lockproof starts the server itself. If Lockproof can restart
+	// the server, it can also start a second one.
 	if kind.Restarts != nil && kind.Restarts() {
 		l.serverLab = &executor.Lab{Backends: s.Backends}
 	}
@@ -91,7 +91,7 @@ func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 		return workload.MaxWorkers
 	}
 	// With a longer lease, a probe spends more of its time waiting, so more probes can share a CPU.
-	// The time of a takeover stands for the length of the lease.
+	// The measured time of a takeover serves as an estimate of the lease's length.
 	leaseSeconds := int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
 	byCPU := workload.WorkersPerCPU * runtime.GOMAXPROCS(0) * leaseSeconds
 	byMemory := int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles)))
@@ -112,9 +112,10 @@ func (l labs) Close() error {
 }
 
 // trySharing returns nil if the clients of different probes can share the processes of an adapter.
-// They can if the backend has a server (see workload.ErrNoServer), and each client keeps using its
-// own proxy after another client in the same process has connected. An adapter that keeps its
-// connection in a global variable fails this test.
+// There are two conditions:
+//   - The backend has a server; see workload.ErrNoServer.
+//   - Each client keeps using its own proxy after another client in the same process has
+//     connected. An adapter that keeps its connection in a global variable fails this test.
 //
 // The error wraps executor.ErrSetup only if the first set of clients fails to start. Any later
 // failure merely shows that the processes cannot be shared.
@@ -148,6 +149,7 @@ func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store 
 // needsOwn reports whether p cannot share its processes or its server with other probes.
 func needsOwn(p script.Probe) bool {
 	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
-	// Play starts new processes for the reaction script.Long.
+	// A probe with the reaction script.Long shares no processes either, because Play starts new
+	// processes for it.
 	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
 }

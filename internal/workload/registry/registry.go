@@ -13,9 +13,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/tasks"
 )
 
-// The function all returns the workloads. A subject gets the first one whose method Takes accepts
-// it. The workloads tasks, leader and library together accept every subject, so a new workload must
-// be listed before them.
+// The function "all" returns the workloads. A subject gets the first workload whose method Takes
+// accepts the subject. The three below together accept every subject, so a new workload must be
+// listed before them.
 func all() []workload.Workload {
 	return []workload.Workload{
 		tasks.Workload{},

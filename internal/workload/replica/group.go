@@ -45,8 +45,8 @@ type Group struct {
 	replicas []*Replica
 	// The function "started" tells the Limiter that the replicas have started; see DoneStarting.
 	started func()
-	// command is a process of the set-up command or of the load. Set-up errors show its output. It is
-	// nil if there is no output to show.
+	// command is a process of the set-up command or of the load, or nil. If the probe ends with a
+	// set-up error, the error's message includes the last output of this process.
 	command atomic.Pointer[live.Process]
 	// scanned is the ID of the last request that the method scan has read from the proxies' log.
 	scanned wire.ID
@@ -60,8 +60,8 @@ type Group struct {
 	stopped error
 }
 
-// If a script stops with ErrStuck or ErrSlowStart, the probe still has a result. Any other reason
-// makes Play return an error.
+// These are two of the reasons for which a script may stop; see Stop. After either, the probe still
+// has a result. Any other reason makes Play return an error.
 var (
 	// ErrStuck means that no replica worked in time. The checker decides whether that is a violation.
 	ErrStuck = errors.New("nobody works")
@@ -103,7 +103,8 @@ func (g *Group) DoneStarting() { g.started() }
 // Fired reports whether the probe's fault has begun; see Arm.
 func (g *Group) Fired() bool { return g.fired.Load() }
 
-// SetFired overrides what Fired reports, for a script that arms a fault more than once.
+// SetFired overrides what Fired reports. For example, a script that arms its fault several times
+// sets false before each attempt.
 func (g *Group) SetFired(fired bool) { g.fired.Store(fired) }
 
 // Stopped returns the reason why the script has stopped early, or nil.
@@ -169,9 +170,9 @@ func (g *Group) scan() {
 	})
 }
 
-// AttemptsWork reports whether a replica has sent a request that is meant as work, and that scan
-// has not recorded yet, usually because its outcome is unknown. The answer is as of the last call
-// of Until or Wait.
+// AttemptsWork reports whether a replica has sent a request that is meant as work, but is not
+// recorded as work yet. Usually such a request is still waiting for its reply. AttemptsWork knows
+// only the requests that the last call of Until or Wait has read from the proxies' log.
 func (g *Group) AttemptsWork() bool {
 	return slices.ContainsFunc(g.awaited, func(id wire.ID) bool {
 		return g.hooks.Classifier.Attempts(g.d.World().Requests().Get(id))
@@ -239,14 +240,14 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 	g.started()
 }
 
-// StartHeld starts the given replicas, and holds back their requests until each of them has
-// connected or exited and the function "ready" returns true. It waits no longer than StartLimit
-// allows. The requests then reach the server at the same moment, however long each process took to
-// start.
+// StartHeld starts the given replicas so that their first requests reach the server at the same
+// moment, however long each process takes to start. It holds back the requests until every replica
+// has connected or exited, and the function "ready" returns true. It waits no longer than
+// StartLimit.
 //
-// The requests are held back by a fault that bypasses the driver, and so does not appear in the
-// history. That fault only lines the replicas up. If the history showed it, the checker would excuse
-// the replicas' failures.
+// The requests are held back by a fault. That fault is injected directly into the world, so that it
+// does not appear in the history. Otherwise the checker would take it as an excuse for the
+// replicas' failures.
 func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	for _, r := range replicas {
 		if g.d.HasServer() || g.d.TracesFiles() {

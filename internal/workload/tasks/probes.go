@@ -30,9 +30,9 @@ const (
 	Ack = "ack"
 )
 
-// In the reaction named resets, a partition begins with a reset of all the victim's connections.
-// The victim's new connections are accepted, get no answer, and are later reset too. This imitates
-// a load balancer that has lost its servers.
+// In the reaction "resets", a partition begins with a reset of all the victim's connections. The
+// victim's new connections are accepted, get no answer, and are later reset too. This imitates a
+// load balancer that has lost its servers.
 const resets script.Reaction = "resets"
 
 // taskEffects has the effects that are probed at a replica in each step, the simplest first. If
@@ -44,7 +44,7 @@ var taskEffects = map[string][]fault.Effect{
 		fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply,
 	},
 	Idle: {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
-	// Every fault of a claim waits for the server's reply, because only the reply shows whether the
+	// A fault of a claim fires only after the server has replied. Only the reply shows whether the
 	// request has claimed a task or found none.
 	Claim: {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
 	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
@@ -76,9 +76,9 @@ func Probes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
-	// Add the probes in which a replica's clock is wrong while the script delays acknowledgments. A
-	// replica with a wrong clock may take a valid claim for an expired one. The delay keeps a task
-	// claimed for longer, and so gives that mistake more time to happen.
+	// Add the probes in which a replica's clock is wrong. Such a replica may mistake a valid claim
+	// for an expired one. In these probes the script also delays acknowledgments, so that tasks stay
+	// claimed for longer and the mistake has more time to happen.
 	if p.Profile.Work.Tasks.Ack != "" {
 		at := script.Point{Step: Ack, Index: 1}
 		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
@@ -99,8 +99,8 @@ func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.
 		p.Fault.Amount = int64(timing.TaskClockShift(lease))
 		other.Fault.Amount = -p.Fault.Amount
 	case replica.BreaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
-		// Broken connections are brief in one probe, and last long in the other. For a crash,
-		// script.Long means that the victim is not restarted; see StaysDown.
+		// The second probe has the reaction script.Long. If the fault breaks connections, it then
+		// lasts for longer. If the fault is a crash, the victim is not restarted; see StaysDown.
 		other.Reaction = script.Long
 	case f.Effect == fault.Partition && at.Step == Idle:
 		other.Reaction = resets
@@ -129,8 +129,9 @@ func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied
 	case fault.DelayReply:
-		// A delay gives another replica more time to claim the same task. The delay must be brief,
-		// because the checker allows a task to run twice if its claim may have expired.
+		// A delay gives another replica more time to claim the same task. The delay must be brief.
+		// After a long delay the claim might have expired, and the checker would then excuse a second
+		// task run.
 		p.Reaction = script.Brief
 	case fault.Terminate:
 		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and

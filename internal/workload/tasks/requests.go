@@ -41,8 +41,8 @@ type requestKinds struct {
 	previous [script.Roles]string
 }
 
-// This method returns the kind of q. The kind is the operation, a colon, and the first words of the
-// arguments with # for each number or ID, as in "DEL: job:#".
+// The method "of" returns the kind of q. The kind is the operation, a colon, and the first words of
+// the arguments with # for each number or ID, as in "DEL: job:#".
 //
 // The kind is "" for a request that has no effect by itself: the start of a transaction, or a command
 // that Redis only queues until the commit.
@@ -115,8 +115,9 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 	}
 }
 
-// measureRequests sets m.Claim and m.Ack to the kinds of requests that usually come just before and
-// just after the given task runs. m.Ends must be set already.
+// measureRequests sets m.Claim to the kinds of requests that usually come just before a task run,
+// and m.Ack to the kinds that usually come just after one. m.Ends, which says whether the ends of
+// task runs are visible, must be set already.
 func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*worklog.TaskRun, secrets *redact.Redactor) {
 	// A request must be this close to a task run to count as a part of the claim or acknowledgment.
 	const reach = 5 * limits.WorkSlack
@@ -139,13 +140,13 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 	m.Ack = strings.Join(ack, "\n")
 }
 
-// closeRequests returns the kinds of requests that are close to most of the task runs, the closest
-// kind first. It leaves out polls, and includes the requests with which a scheduler fetches tasks
-// even if those are not close. There must be at least one task run.
+// closeRequests returns the kinds of requests that are close in time to most of the task runs, the
+// closest kind first. There must be at least one task run.
 //
-// A request is close to a task run if the same replica sent it, and distance(request, run) is less
-// than the given reach. The distance is a time on one side of the task run, either before or after
-// it. For a request on the other side, the distance is negative.
+// A request is close to a task run if both belong to the same replica, and distance(request, run)
+// is at least 0 and less than "reach". The function "distance" decides on which side of a task run
+// to look. For example, to find claims it returns how long before the task run the request was
+// answered.
 func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.Duration, kinds *requestKinds,
 	distance func(wire.Request, *worklog.TaskRun) time.Duration) []string {
 	// A kind is left out if it has more than this many requests per task run. It is probably a poll,
@@ -174,11 +175,13 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
-		// A scheduler fetches the tasks that are due, possibly well before it runs them. So a kind
-		// counts at any distance if it looks like such a fetch: it succeeds about once for each task,
-		// and sometimes finds nothing. The fetches that find nothing are a separate kind.
+		// A scheduler may fetch a task long before it runs the task. So a kind that looks like such a
+		// fetch is returned even if it is not close. It looks like a fetch if it sometimes finds
+		// nothing (which is a separate kind), and finds something at least about once for every two
+		// task runs.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
-		// The usual distance is the one within which two thirds of the task runs have such a request.
+		// The usual distance is chosen so that two thirds of the task runs have a request of this
+		// kind at that distance or closer.
 		if d := closest[len(closest)*2/3]; d < reach || findsTasks {
 			usual[kind] = d
 		}

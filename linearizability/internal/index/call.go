@@ -21,8 +21,8 @@ type Call struct {
 	// Grant is the ID of the grant that the call acts on, as a renewal or a release does. It is 0
 	// for other calls, including acquires.
 	Grant int64
-	// Began and Ended are the events at which the call began and ended. Ended is -1 if the call never
-	// ended.
+	// Began and Ended are the positions of the events at which the call began and ended. Ended is -1
+	// if the call never ended.
 	Began, Ended int
 	// Finished is Span.To, or the end of the history if that is earlier.
 	Finished time.Duration
@@ -38,10 +38,10 @@ type Call struct {
 	//   - the last close of the client during the acquire;
 	//   - the invoke of the acquire itself, if the caller had already closed the client.
 	GiveUpEvent int
-	// Revived marks a Call that no client made, and that stands for a delayed request of an
-	// acquire. With some locks, such a request can create the client's key in the store again after
-	// the acquire has returned, even if the acquire failed (see history.Cleanup). The Call is a
-	// copy of that acquire with an unknown outcome, and appears only in Lock.Attempts.
+	// Revived marks a made-up Call that stands for a delayed request of an acquire. With some locks,
+	// such a request can create the client's key in the store again after the acquire has returned
+	// (see history.Cleanup). The made-up Call is a copy of the acquire, except that its outcome is
+	// unknown. It appears only in Lock.Attempts.
 	Revived bool
 
 	// process is the history.Event.Process of the call, which identifies a sequence of calls that
@@ -107,8 +107,8 @@ func (k *Call) Phase() history.Phase {
 // InDoubt reports whether k was made and its outcome is unknown.
 func (k *Call) InDoubt() bool { return k.Phase() == history.Invoke || k.Phase() == history.Info }
 
-// ReturnedAt returns when k returned, or Never. It differs from k.To if the client crashed during
-// k.
+// ReturnedAt returns when k returned, or Never if it did not. If the client crashed during k, the
+// result is Never, whereas k.To is the time of the crash.
 func (k *Call) ReturnedAt() time.Duration {
 	if !k.Returned() {
 		return Never

@@ -69,10 +69,12 @@ type Lock struct {
 	Holds []*Hold
 	// Acquires has all acquires, whatever their result, in the order in which they were invoked.
 	Acquires []*Call
-	// Attempts has the acquires that failed or are in doubt, and the inspects that reported a
-	// holder. (An inspect asks who holds a lock, without acquiring it.) These calls gave no grant,
-	// but they may have changed the lock, or their results may name its holder. An acquire that
-	// never took effect (history.Failure.NotApplied) is left out, unless it names a holder.
+	// Attempts has the calls that gave no grant, but that may have changed the lock or may name its
+	// holder:
+	//
+	//   - The acquires that failed or are in doubt. An acquire that never took effect
+	//     (history.Failure.NotApplied) is included only if it names a holder.
+	//   - The inspects that reported a holder. An inspect asks who holds a lock, without acquiring it.
 	//
 	// The calls that ended come first, in the order in which they ended. Then come the calls that
 	// never ended. Last come the entries that are not real calls, but stand for a delayed request
@@ -97,7 +99,7 @@ func (x *Index) CrashAfter(at int) int {
 }
 
 // RestartedBetween reports whether a client crashed or was closed strictly between two events. The
-// arguments from and to are the positions of those events.
+// arguments "from" and "to" are the positions of those events.
 func (x *Index) RestartedBetween(client, from, to int) bool {
 	between := func(at int) bool { return from < at && at < to }
 	return slices.ContainsFunc(x.crashes[client], between) || slices.ContainsFunc(x.closes[client], between)
@@ -116,8 +118,8 @@ func (x *Index) TimeOrEnd(event int) time.Duration {
 func (x *Index) WaitEnd(k *Call) time.Duration { return min(k.To, x.TimeOrEnd(k.GiveUpEvent)) }
 
 // WaitsBefore is like WaitEnd, but returns Never if the acquire k was still waiting when the
-// recording ended. Use it as an exclusive upper bound of the wait: a grant at the very end of the
-// recording then still falls within the wait.
+// recording ended. Use t < x.WaitsBefore(k) to test whether k was still waiting at a time t. With
+// WaitEnd, that test would wrongly fail at the last instant of the recording.
 func (x *Index) WaitsBefore(k *Call) time.Duration {
 	if k.GiveUpEvent < 0 {
 		return k.To
@@ -148,14 +150,14 @@ func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 	return lo, max(lo, l.GrantsBefore(to))
 }
 
-// WritersAfter returns a function that takes a time t. The function looks at the exclusive acquires
-// of l that were sent after t and succeeded. It returns the earliest time at which one of them
-// returned, or Never if there is none. Whoever held l at t has certainly lost the lock by that
-// time.
+// WritersAfter returns a function that tells by when a client that held l at a time t had certainly
+// lost the lock. That function looks at the successful exclusive acquires of l that were sent after
+// t. It returns the earliest time at which one of those acquires returned, or Never if there is
+// none.
 //
-// If unlimited is true, only acquires that wait without a time limit count. A fair lock does not
-// let such an acquire overtake earlier waiters. So its grant also shows that those waiters are
-// gone.
+// If "unlimited" is true, only acquires that wait without a time limit count. A fair lock does not
+// let such an acquire overtake earlier waiters. So by the returned time, the clients that were
+// waiting at t have also left the queue.
 func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.Duration {
 	writers := slices.DeleteFunc(slices.Clone(l.Grants), func(g *Grant) bool {
 		limited := g.Acquire.Try || x.Events[g.Acquire.Began].HasLimit

@@ -15,7 +15,7 @@ import (
 )
 
 // freeSince reports whether a lock has room for another holder at the given time. If so, the result
-// since is the end of the last hold that was over by then, or 0 if there was none.
+// "since" is the end of the last hold that was over by then, or 0 if there was none.
 func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Duration, ok bool) {
 	holders := 0
 	for _, h := range p.HoldsOf(lock) {
@@ -31,9 +31,9 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 	return since, holders < p.Permits()
 }
 
-// mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally that
-// is when the holder knew that h had ended. The last argument is the moment that the caller asks
-// about: a reentry that returned later is ignored.
+// mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally
+// that is when the holder knew that h had ended. Only the reentries that had returned by the time
+// "at" are taken into account.
 func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
 	// In many libraries a reentry is just another acquire. If the holder has lost the lock and nobody
@@ -41,7 +41,8 @@ func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Durat
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
-			// The library does not renew the new lease, so the lease may expire before that.
+			// The library does not renew the new lease, so the lease may expire before the holder
+			// gives it up.
 			end = min(end, k.To+p.Expiry)
 		}
 	}
@@ -67,8 +68,8 @@ const (
 )
 
 // releasedSince returns how certain it is that a lock is free in the store at the given time. The
-// result since is the end of the last hold, release or fault that could have kept the lock taken.
-// It has no meaning if the first result is notAtAll.
+// result "since" is the end of the last hold, release or fault that could have kept the lock taken.
+// "since" has no meaning if the first result is notAtAll.
 func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how releaseQuality, since time.Duration) {
 	since, isFree := freeSince(p, lock, at)
 	if !isFree {
@@ -77,9 +78,9 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// Only recent holds, calls and faults matter. Any lease that was left behind more than p.Expiry
 	// before the last hold ended has expired by now.
 	expired := since - p.Expiry
-	// If a release was canceled, the client may have called it again. repeatedAt has the time of that
-	// second call, by client. The call removes whatever that client has left in the store, so the
-	// client's earlier calls and faults no longer matter.
+	// repeatedAt has, by client, the time at which the client repeated a release that had been
+	// canceled. The repeated release removes whatever that client has left in the store. So the
+	// client's calls and faults before that time no longer matter.
 	repeatedAt := map[int]time.Duration{}
 
 	// Every recent hold must have been released, unless another client has taken its place.
@@ -97,8 +98,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, last.To)
 	}
 
-	// A recent call that failed or was canceled may have left a lease behind, unless it only repeated
-	// a release. The result is then notAtAll, unless the loop below finds only brief faults to blame.
+	// A recent call that failed or was canceled may have left a lease behind. A repeated release
+	// does not count as such a call.
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
@@ -106,6 +107,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	})
 	how = cleanly
 	if inDoubt {
+		// The loop below raises this to despiteBriefFaults if there were recent faults, and all of
+		// them were brief and have healed.
 		how = notAtAll
 	}
 
@@ -117,8 +120,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
 		case inDoubt || f.Impact() != faulttable.Delays || f.To-f.From >= p.RequestTimeout:
-			// f was brief, but may have made a request fail. The only harmless fault is a delay that is
-			// shorter than the request timeout, and only if no call has failed or been canceled.
+			// f was brief, but may have made a request fail. A delay that is shorter than the request
+			// timeout is taken to be harmless, unless a call did fail or was canceled.
 			how = despiteBriefFaults
 		}
 		since = max(since, f.To)
@@ -126,9 +129,9 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	return how, since
 }
 
-// releaseCalls returns the first call that tried to release h, and the last call that had
-// definitely freed the lock by the given time. The two differ if a script repeated a failed
-// release. Either is nil if there is no such call.
+// releaseCalls returns two of the calls that tried to release h. "first" is the earliest of them.
+// "last" is the latest that had definitely freed the lock by the given time. The two differ if a
+// script repeated a failed release. Either is nil if there is no such call.
 func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {

@@ -37,9 +37,9 @@ const (
 // Conflict checks whether the holds of one lock are linearizable for m. The holds must have
 // distinct IDs. It returns nil if they are linearizable.
 //
-// Otherwise it returns a conflict: the few holds that are to blame, with the latest hold first.
-// These are either grants that contradict each other, or reports that contradict the other holds. In
-// the second case, only the reports are returned.
+// Otherwise it returns a conflict: the few holds that are to blame, with the latest hold first. If
+// the grants contradict each other, the conflict has only grants. If not, it has only reports,
+// which contradict the other holds.
 //
 // If Conflict finds no conflict but could not check all holds, it returns ErrTooHard or ctx.Err().
 func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
@@ -62,8 +62,8 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 func withoutImpliedReports(holds []*Hold) []*Hold {
 	reports, kept := partition(holds, Reported)
 	// Sort by end, and for equal ends put the shorter report first. When the loop reaches a report
-	// r, the reports visited so far end no later than r. So r contains one of them exactly if that
-	// one starts no sooner than r.
+	// r, no report visited so far ends later than r. So r contains every visited report that starts
+	// no sooner than r.
 	slices.SortStableFunc(reports, func(a, b *Hold) int {
 		return cmp.Or(cmp.Compare(a.Acquire.To, b.Acquire.To), cmp.Compare(b.Acquire.From, a.Acquire.From))
 	})
@@ -126,8 +126,9 @@ func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// The function lasting returns the holds that still matter at the given time, chiefly those that may
-// last until then. It never returns a report. Its input must be sorted by position.
+// The function "lasting" returns the holds that still matter at the given time. These are the holds
+// that may last until then, and the last writer before that time. It never returns a report. Its
+// input must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	// The last writer that was granted before that time is always kept, because later tokens must
 	// exceed its token.
@@ -138,8 +139,9 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 		}
 	}
 	for _, h := range holds {
-		// If h was granted before that writer began its acquire, and h may have ended, then h has
-		// lost the lock to the writer. That is so however late h.End.To is.
+		// The writer has replaced h if h was granted before the writer began its acquire, and h may
+		// have ended by the given time. h is then over, even if its latest possible end (h.End.To) is
+		// later.
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {
@@ -162,12 +164,13 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 	if s.check(holds) == porcupine.Ok {
 		return nil, nil
 	}
-	// Choose the suspects, which are the holds to shrink. They are either grants or reports. They
-	// are never both, because dropping a grant could make a correct report look wrong.
+	// Choose the suspects, which are the holds among which to look for a conflict. They are either
+	// the grants or the reports, and never both. Shrinking drops suspects, and dropping a grant
+	// could make a correct report look wrong.
 	suspects, rest := partition(holds, Granted)
 	if len(rest) > 0 && s.check(suspects) == porcupine.Ok {
-		// The grants alone are linearizable, so blame the reports. Every check includes all other
-		// holds.
+		// The grants alone are linearizable, so blame the reports. The other holds ("rest") stay in
+		// every check while the reports are shrunk.
 		suspects, rest = partition(holds, Reported)
 	} else {
 		// Blame the grants, and ignore all other holds.
@@ -198,9 +201,9 @@ func partition(holds []*Hold, kind HoldKind) (in, out []*Hold) {
 // be sorted by position.
 func (s *search) shrink(suspects, rest []*Hold) (needed []*Hold) {
 	for {
-		// Find the shortest prefix of the suspects that still fails the check. An undecided check
-		// counts as failed, because porcupine can often decide the small set that remains in the
-		// end.
+		// Find the shortest prefix of the suspects that still fails the check. If porcupine cannot
+		// decide a check, count the check as failed and go on shrinking. Porcupine can often decide
+		// the small set that remains in the end.
 		n := sort.Search(len(suspects), func(n int) bool {
 			return s.check(slices.Concat(rest, suspects[:n], needed)) != porcupine.Ok
 		})
@@ -294,8 +297,8 @@ func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Mode
 
 // Visualize writes porcupine's visualization as a self-contained HTML page. The page shows the
 // given conflict, which is a result of [Conflict], and the holds around it. If the conflict is
-// empty, the page shows the first holds. There must be at least one hold. The argument end is the
-// time at which the run ended. Operations that last longer are cut off just after that time.
+// empty, the page shows the first holds. There must be at least one hold. The argument "end" is the
+// time at which the run ended. Operations that go on after that time are cut off there.
 func Visualize(w io.Writer, m Model, holds, conflict []*Hold, end time.Duration) error {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	// Select the holds around the conflict, the earlier holds that they depend on, and the conflict

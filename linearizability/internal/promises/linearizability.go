@@ -33,9 +33,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 	answers := 0
 	for _, l := range x.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
-		// First check that the unexpired leases never outnumber the permits. Two grants to one
-		// client may overlap, because they may be the same lease. That is not allowed if the lock
-		// promises NoRetake: that a client is never granted a lock which it already holds.
+		// First check that the unexpired leases never outnumber the permits. Two grants to one client
+		// may overlap, because they may be the same lease. But they must not overlap if the lock
+		// promises NoRetake, which means that a client is never granted a lock that it already holds.
 		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
 		if p.Promises.Holders > 1 {
 			continue
@@ -79,9 +79,9 @@ func whyUncheckable(p *history.Params) string {
 // Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
 // lease can have ended in the store. It also tallies the grants whose end is uncertain.
 //
-// These intervals find violations that the holds of LeaseHolds miss. There, a lease may end as soon
-// as its client may have acquired the lock again. But a client that acquires the lock again does
-// not free it for other clients.
+// These intervals find violations that the holds of LeaseHolds miss. LeaseHolds lets a lease end as
+// soon as its holder may have acquired the lock a second time. But other clients must stay out even
+// then, because a second acquire does not free the lock.
 func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
@@ -92,11 +92,11 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
-		// The client may have acquired its own lease again, perhaps in shared mode. It certainly
-		// had the lock in the mode of g until g.KeptMode. After that it was at least a reader, and
-		// so kept writers out, until g.Kept. Make one interval for each of the two times.
+		// The client may have acquired its own lease a second time, perhaps in shared mode. So make
+		// up to two intervals. In the first, the client certainly had the lock in the mode of g.
 		lease := *h
 		lease.To = max(g.KeptMode, end.From)
+		// In the second, the client was at least a reader, and so kept writers out.
 		asReader := *h
 		asReader.To = g.Kept
 		asReader.Mode = history.Shared
@@ -111,7 +111,7 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 }
 
 // countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
-// otherwise. The argument end is the earliest time at which g may have ended.
+// otherwise. The argument "end" is the earliest time at which g may have ended.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
 	// The release leaves no doubt if it succeeded, or if none was made.
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
@@ -129,13 +129,13 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 	}
 }
 
-// possibleEnds returns the interval in which the lease of g may have ended in the store. The second
-// result is a part of that interval in which the lease cannot have ended, and is usually empty.
+// possibleEnds returns the interval in which the lease of g may have ended in the store. The result
+// "gap" is a part of that interval that is ruled out. It is usually empty.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
 	release := g.Release.From
 	// Begin with the widest interval. It starts with the invoke of the release or with the earliest
 	// possible expiry, whichever comes first. But it does not start before the last successful
-	// renewal was sent (g.Extended), because a lease that the store has ended never comes back.
+	// renewal was sent (g.Extended), because that renewal shows that the lease still existed.
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
 	// Narrow the interval by the result of the release.
 	switch {
@@ -154,8 +154,8 @@ func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval)
 		to = g.Release.ReturnedAt()
 	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from:
 		// The release did not take effect, so the lease can only have expired. Either the history
-		// says so directly, or the lease still existed after the last time at which the release
-		// could have taken effect (NotAfter).
+		// says NotApplied, or the release could take effect only until NotAfter, and the lease is
+		// known to have existed later than that.
 		from = max(g.Extended, g.Expiry)
 	case g.Release.NotAfter() > 0:
 		// The release is in doubt. It took effect by NotAfter or never, so the lease cannot end
@@ -163,8 +163,9 @@ func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval)
 		gap = interval(g.Release.NotAfter(), g.Expiry)
 	}
 	if g.Refusal.From > g.Acquire.To {
-		// A failed renewal shows that the lease was over. A renewal that was invoked at the very
-		// instant of the grant is ignored, because it may have been ordered before the grant.
+		// g.Refusal is a renewal that the store refused, which shows that the lease was over. Ignore
+		// a renewal that was invoked at the very instant of the grant, because it may have been
+		// ordered before the grant.
 		to = min(to, g.Refusal.To)
 	}
 	return interval(from, to), gap
@@ -194,9 +195,9 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 		h.Acquire = interval(g.Sent, g.Acquire.To)
 		h.End, h.Gap = possibleEnds(g, &p.Promises)
 		if h.End.From > h.Acquire.To {
-			// The client certainly had the lock when its acquire returned. Let the hold start at
-			// that instant. An earlier start need not be tried, because it could only add
-			// conflicts.
+			// The client certainly had the lock when its acquire returned, so let the hold start at
+			// that instant. An earlier start need not be tried: it would make the hold longer, which
+			// could only add conflicts.
 			h.Acquire.From = h.Acquire.To
 			certain.Of(g.Client).Add(g.Acquire.To, h.End.From)
 		}

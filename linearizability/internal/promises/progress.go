@@ -35,8 +35,8 @@ func byTime(a, b moment) int { return cmp.Compare(a.at, b.at) }
 type idleTime struct{ from, to moment }
 
 // progress checks that, after HealAt, no lock stays both requested and free for longer than
-// progressBound. This is the form that the default invariant Progress (rule 4 of
-// docs/reference/checker.md) takes in a random run. Package liveness checks that rule for probes.
+// progressBound. This is how rule 4 of docs/reference/checker.md (Progress) is checked in a random
+// run. Package liveness checks that rule in probes.
 //
 //	c0  |====|
 //	c1     |-------waits--------|====
@@ -126,13 +126,13 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 // idleLock returns the intervals in which a client asked for l while nobody held it. It ignores
 // free periods that are no longer than bound, because they cannot be violations.
 //
-// Each client's wait counts separately, because a client may have to watch a lock for a whole ttl
-// before it can tell that the holder has died.
+// The waits of different clients are not joined into one interval. A new waiter may itself have to
+// see the lock's record stay unchanged for a whole ttl before it can tell that the holder has died.
 //
 // The last argument is the result of deathsInQueue for l.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
-	// Find the periods in which nobody held the lock. The variable since is when all holds so far had
-	// ended.
+	// Find the periods in which nobody held the lock. The variable "since" is the latest end of the
+	// holds so far.
 	var free []idleTime
 	since := moment{0, -1}
 	for _, h := range l.Holds {
@@ -155,9 +155,9 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
-		// A crashed waiter leaves its entry in the queue, and a client that acquires again must
-		// queue behind that entry. So the wait counts only from the last crash of a waiter before
-		// this acquire.
+		// The entry of a crashed waiter may stay in the lock's queue. This acquire must queue behind
+		// the entry of any waiter that crashed before the acquire began. So count the demand only
+		// from the last such crash.
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
@@ -204,10 +204,10 @@ const (
 // idlePermit returns the intervals in which the semaphore l had both a free permit and a waiter. It
 // returns nil if l is not a semaphore.
 //
-// The waits of all clients count together, and a grant does not end an interval. Otherwise a permit
-// that is stuck would go unnoticed as long as every waiter soon gets another permit. In a correct
-// semaphore, a free permit and a waiter never coexist for long. In this faulty semaphore they
-// always do:
+// The waits of all clients count together, and a grant does not end an interval. Otherwise a stuck
+// permit would go unnoticed as long as every waiter soon gets another permit. For example, each
+// wait in this faulty semaphore is short, but there is always both a waiter and a permit that no
+// client holds:
 //
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
 //	permit 2  . . . . . . . . . . . . . . . . . . .   leaked: no client knows that it has it
@@ -228,7 +228,7 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		holders[h.Ended]--
 	}
 	// Replay the events of this lock, and all crashes. While the semaphore is idle, the variable
-	// since is the start of the idle interval.
+	// "since" is the start of the idle interval.
 	waiting := 0
 	holding := 0
 	idle := false
@@ -240,10 +240,11 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		}
 		now := moment{e.Time(), i}
 		if idle {
-			// Record the interval so far. The event e may show that a permit was in use for a while
-			// without a holder (see withoutHolder). That time must not count against the lock, so
-			// move the start of the interval forward by as much.
+			// Record the interval so far.
 			all = append(all, idleTime{since, now})
+			// A permit may have been in use around e although the history shows no holder; see
+			// withoutHolder. That time must not count as idle, so move the start of the interval
+			// forward by that time.
 			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {
 			since = now

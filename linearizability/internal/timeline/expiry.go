@@ -58,12 +58,13 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	start := h.Acquire.To
 	// If the requests were recorded, assume that the lease starts with the last request before the
 	// grant. But that request may be a watch, which was sent long before and then waited for a
-	// release. So go back by at most OldestGrantRequest.
+	// release. So assume that the lease starts at most OldestGrantRequest before the grant.
 	if len(t.requests) > 0 {
 		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		// A fault that delays a single request, and began before the acquire, has hit an earlier call.
+		// Ignore a fault that delays a single request and began before the acquire. The delayed
+		// request belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
 			// The fault may have delayed the reply to the acquire, so the lease may be as old as the
@@ -87,9 +88,9 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		reach := i.Span // the interruption affects a hold that overlaps this span
 		expiry := i.tooLong
 		if p.Profile.Session {
-			// The lease ends with the client's session on the server, and the session is older than the
-			// hold. So even an interruption that ended shortly before the acquire may let the lease
-			// expire.
+			// The lease ends with the client's session on the server. The session began before the
+			// acquire, and may already have missed heartbeats. So even an interruption that ended
+			// shortly before the acquire may let the lease expire.
 			reach.To += p.Expiry
 		} else {
 			// The lease has a timer of its own, so it lasts for ShortestLease even without a renewal.
@@ -143,13 +144,14 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede is given a hold, and a hold h that began before it. It reports whether the later hold
-// may really have had the lock first, and only received its grant late. For that, the later hold's
-// acquire must have been under way when h began.
+// MayPrecede reports whether the hold "later", which began after h in the history, may really have
+// had the lock before h. That is possible if the grant of "later" was delayed on its way to the
+// client.
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
-	// The later hold's lease must also have had an excuse to end before h began. A lock that promises
+	// The lease of "later" must have had an excuse to end before h began. A lock that promises
 	// FencedOnly needs no excuse, because its clients may go on holding leases that have ended.
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
+	// And the acquire of "later" must already have been under way when h began.
 	return stale && later.Acquire.From <= h.From
 }
 

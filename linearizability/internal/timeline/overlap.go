@@ -17,8 +17,10 @@ import (
 )
 
 // ForModel converts holds to the form that package model checks. The ID of each result is its
-// position in the given slice. end(h) must return the earliest time at which h may have ended. By
-// returning a time before the recorded end, the caller applies an excuse.
+// position in the given slice.
+//
+// end(h) must return the earliest time at which h may have ended. That may be before the recorded
+// end of h, for example if a fault excuses an earlier expiry of the lease.
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
@@ -108,8 +110,8 @@ func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 func (t *Timeline) howBegan(h *index.Hold) string {
 	e := &t.Index.Events[h.Began]
 	if e.Time() != h.From {
-		// The hold does not begin with an event of its own. A rule has derived it from an earlier hold,
-		// for example to cover the time in which a write lock is downgraded to a read lock.
+		// No event marks the start of this hold. A rule of the checker has derived it from an earlier
+		// hold, for example to cover the time in which a write lock is downgraded to a read lock.
 		return "still held it"
 	}
 	phrases := map[history.Op]string{
@@ -120,9 +122,9 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 }
 
 // Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
-// that lock. The first result counts the acquires that were in progress while no permit was free
-// for them under the model m. The second result counts the acquires that were granted at such a
-// time.
+// that lock. The result "cases" counts the acquires that were in progress while the model m had no
+// free permit for them. The result "excess" counts the acquires that were granted while it had
+// none.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
 	// The array "all" has the holds of all clients together, and "own" has the same holds by
 	// client. Both are indexed by history.Mode.
@@ -136,12 +138,12 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		}
 	}
 	// full reports whether the holds that overlap [from, to) leave no permit for an acquire of the
-	// client in the given mode. If from == to, it considers the holds that began before that
-	// instant and still last. If m lets the threads of a client share the lock, the client's own
-	// holds do not count.
+	// client in the given mode. If from == to, it considers the holds that began before that instant
+	// and still last.
 	full := func(client int, mode history.Mode, from, to time.Duration) bool {
 		count := func(of history.Mode) int {
 			if m.ThreadsShare {
+				// The client may share the lock with its own threads, so its own holds do not count.
 				return all[of].Overlapping(from, to-1) - own[of].Of(client).Overlapping(from, to-1)
 			}
 			return all[of].Overlapping(from, to-1)
@@ -154,9 +156,10 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 	}
 	// count adds a case if an acquire that lasted for [from, to) found no permit.
 	count := func(client int, mode history.Mode, from, to time.Duration) {
-		// With one permit, any hold during the call is enough. With several permits, that test
-		// would be wrong: it would add up holds that follow each other as if they were concurrent.
-		// So for a semaphore, only the first and the last instant of the call are examined.
+		// With one permit, the acquire found no permit if a conflicting hold overlaps any part of the
+		// call. That test would be wrong for a semaphore, because it would add up holds that follow
+		// each other as if they were concurrent. So for a semaphore, examine only the first and the
+		// last instant of the call.
 		during := m.Permits == 1 && full(client, mode, from, to)
 		if during || full(client, mode, from, min(from+1, to)) || full(client, mode, to-1, to) {
 			cases++
