@@ -12,11 +12,11 @@
 // Package [subject] defines what the lock implements. The lock must do all its I/O and timing
 // through [subject.Env].
 //
-// [Run] first probes the lock: it tries each fault at each request of a few short scripts, and
-// reports a finding as the requests that led to it. It then has a subtest without faults, one with
-// all faults and one per fault group, each simulating many random runs. A seed determines each run.
-// When a run violates one of the lock's promises, Run shrinks the run and reports the property, the
-// counterexample, its store operations and a command to reproduce it.
+// Begin with [Run]. It first probes the lock: it tries each fault at each request of a few short
+// scripts, and reports a finding as the requests that led to it. It then has a subtest without
+// faults, one with all faults and one per fault group, each simulating many random runs. A seed
+// determines each run. When a run violates one of the lock's promises, Run shrinks the run and
+// reports the property, the counterexample, its store operations and a command to reproduce it.
 //
 // A pass means that these probes and seeds found no violation; it is not a proof. A vacuous test, in
 // which nothing relevant happened, fails, and so does one that the checkers cannot decide.

@@ -22,6 +22,8 @@
 // The cases make no assumption about latency other than Options.Timeout. A call
 // that does not return after its context is done is reported, and its goroutine is
 // leaked.
+//
+// Begin with [Case]. The cases are in the files cases_*.go, by topic.
 package backendtest
 
 import (

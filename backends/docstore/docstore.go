@@ -1,7 +1,7 @@
-// Package docstore implements a [lock.Store] on any gocloud.dev/docstore
-// collection: DynamoDB, Firestore, in-memory or another driver. Prefer a native
-// backend where there is one (packages dynamodb and mongodb); it classifies errors
-// more precisely and makes fewer requests.
+// Package docstore implements a [lock.Store] on any gocloud.dev/docstore collection: DynamoDB,
+// Firestore, in-memory or another driver. Prefer a native backend where there is one (packages
+// dynamodb and mongodb); it classifies errors more precisely and makes fewer requests. Begin with
+// [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

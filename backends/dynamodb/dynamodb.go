@@ -1,4 +1,5 @@
-// Package dynamodb implements a [lock.Store] on an Amazon DynamoDB table.
+// Package dynamodb implements a [lock.Store] on an Amazon DynamoDB table. Begin with [Open] and
+// [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -1,4 +1,4 @@
-// Package etcd implements a [lock.Store] on etcd.
+// Package etcd implements a [lock.Store] on etcd. Begin with [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -1,5 +1,5 @@
-// Package file implements a [lock.Store] in a local directory. It needs no server
-// and coordinates the processes of one host.
+// Package file implements a [lock.Store] in a local directory. It needs no server and coordinates
+// the processes of one host. Begin with [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -3,7 +3,7 @@
 // There are two layouts. [Open] keeps each lock in its own Lease object
 // (coordination.k8s.io/v1), so `kubectl get leases` shows the holder.
 // [OpenAnnotations] keeps locks in the annotations of one object of any kind, which
-// may be the object that they protect.
+// may be the object that they protect. Begin with [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -1,4 +1,5 @@
-// Package mongodb implements a [lock.Store] on a MongoDB collection.
+// Package mongodb implements a [lock.Store] on a MongoDB collection. Begin with [Open] and
+// [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -1,4 +1,5 @@
-// Package nats implements a [lock.Store] on a NATS JetStream key-value bucket.
+// Package nats implements a [lock.Store] on a NATS JetStream key-value bucket. Begin with [Open]
+// and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

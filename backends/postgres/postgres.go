@@ -1,4 +1,5 @@
-// Package postgres implements a [lock.Store] on a PostgreSQL table.
+// Package postgres implements a [lock.Store] on a PostgreSQL table. Begin with [Open] and
+// [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -1,4 +1,5 @@
-// Package redis implements a [lock.Store] on Redis, Valkey and compatible servers.
+// Package redis implements a [lock.Store] on Redis, Valkey and compatible servers. Begin with
+// [Open] and [Store.CompareAndSwap].
 //
 // # Guarantees
 //

@@ -12,6 +12,9 @@
 // lock was not granted; 124, the command was terminated because the lease was
 // expiring or lost; 125, lockrun itself or the store failed; 126, the command cannot be
 // run; 127, the command was not found.
+//
+// Begin reading the source at the function hold in hold_unix.go. watcher_unix.go explains the
+// process that kills the command if lockrun dies.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Package child starts processes that do not outlive this one, even after SIGKILL.
+// Package child starts processes that do not outlive this one, even after SIGKILL. Begin with
+// [Start].
 package child
 
 import (

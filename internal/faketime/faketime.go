@@ -1,5 +1,5 @@
-// Package faketime offsets the wall clock of an unmodified program, on Linux. The monotonic clock and
-// the timers that use it are not affected.
+// Package faketime offsets the wall clock of an unmodified program, on Linux. The monotonic clock
+// and the timers that use it are not affected. Begin with [Clock].
 //
 // A program that reads the time through the C library gets it from libfaketime, by LD_PRELOAD. A Go
 // program does not use the C library, and needs the patch of package time that [BuildGo] applies.

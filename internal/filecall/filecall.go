@@ -1,5 +1,6 @@
-// Package filecall stops a program and its descendants at their system calls on the files of one directory, so
-// that each call can be logged, held or made to fail. It needs Linux 5.3 on amd64 or arm64, and no privileges.
+// Package filecall stops a program and its descendants at their system calls on the files of one
+// directory, so that each call can be logged, held or made to fail. It needs Linux 5.3 on amd64 or
+// arm64, and no privileges. Begin with [Start] and [Call].
 //
 // A seccomp filter selects the calls, and ptrace(2) stops the thread that makes one. The other threads go on.
 // Signals stay pending while a thread is stopped, so a call that is held does not fail with EINTR.

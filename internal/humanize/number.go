@@ -1,5 +1,5 @@
-// Package humanize formats durations, counts and untrusted text for people. Machines
-// get the exact numbers.
+// Package humanize formats durations, counts and untrusted text for people. Machines get the exact
+// numbers. Begin with [Duration] for numbers, and with [Line] for text.
 package humanize
 
 import (

@@ -5,7 +5,8 @@
 //	         └── Store (wraps a subject.RawStore)  lost requests and replies
 //	               └── SDK ── Proxy ── server       network faults, on TCP connections
 //
-// [Targets.Inject] injects a fault into any of these. The table in effects.go says how, and what each effect needs.
+// Begin with [Targets.Inject], which injects a fault into any of these. The table in effects.go says
+// how, and what each effect needs.
 //
 // # What is real
 //

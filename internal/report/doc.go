@@ -2,7 +2,8 @@
 // ([JUnit]), an HTML page with lanes and diagrams ([HTML]) and a run folder ([WriteFolder]).
 //
 // A [Section] of random runs or of probes is first turned into one view: a verdict, findings and tables.
-// Each format renders that once. Package story tells how a finding came about.
+// Each format renders that once. Package story tells how a finding came about. Begin with
+// section.go and view.go.
 //
 // # Guarantees
 //

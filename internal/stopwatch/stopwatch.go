@@ -1,4 +1,4 @@
-// Package stopwatch measures the speed of the harness itself. No verdict depends on it.
+// Package stopwatch measures the speed of Lockproof itself. No verdict depends on it.
 package stopwatch
 
 import (

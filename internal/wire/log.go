@@ -1,6 +1,7 @@
 // Package wire splits the traffic between a client and a server into requests and replies, and logs
-// them. Both worlds use it to show requests in reports, and to find the request at which a
-// fault fires.
+// them. Both worlds use it to show requests in reports, and to find the request at which a fault
+// fires. Begin with [Request] and [Log], and then read [Conn], which passes the bytes of a
+// connection to the decoder of its protocol.
 package wire
 
 import (

@@ -1,4 +1,5 @@
-// Package election elects a leader among processes, on top of package lock.
+// Package election elects a leader among processes, on top of package lock. Begin with [New] and
+// [Election.Run].
 //
 // # Guarantees
 //

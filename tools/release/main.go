@@ -8,6 +8,8 @@
 // Between releases the modules require each other at v0.0.0, which go.work maps to this
 // checkout. "go mod tidy" ignores go.work, so it cannot tidy them alone, and code that
 // builds here may not build for importers. The rehearsal tests that.
+//
+// Begin reading at the function run.
 package main
 
 import (

@@ -40,6 +40,8 @@
 //
 // The exit status is 1 if a violation is not confirmed, or if a reported bug is not found in its broken
 // version or is found in the fixed one. It is 3 if something could not be run.
+//
+// Begin reading at runRows. measure.go has the steps, and pages.go writes the results.
 package main
 
 import (

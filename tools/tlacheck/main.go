@@ -9,6 +9,8 @@
 //
 // The exit status is 0 if every result is as expected or Java is missing (which is
 // reported), 1 for an unexpected result, and 3 if TLC could not run.
+//
+// Begin reading at the function run. models.go lists the models that are checked.
 package main
 
 import (

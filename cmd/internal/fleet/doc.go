@@ -13,4 +13,6 @@
 //
 // A crash at any point therefore leaves the job in the queue, its result in the sweep, or both. The [Coordinator] has no
 // state outside these streams: after a restart it asks for the same keys, and finds their results.
+//
+// Begin with [Sweep], and then read coordinator.go and worker.go.
 package fleet

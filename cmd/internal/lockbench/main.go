@@ -1,4 +1,6 @@
-// Package lockbench implements the command lockbench.
+// Package lockbench implements the command lockbench. It turns flags into a configuration for
+// package bench, which does the measuring. Begin with [Main], and with measure.go, which has the
+// commands that measure.
 package lockbench
 
 import (

@@ -1,4 +1,5 @@
-// Package locksim implements the command locksim.
+// Package locksim implements the command locksim. Begin with [Main] and rootCommand, which lists
+// the subcommands. Each subcommand is in the file of its name, such as probe.go or run.go.
 package locksim
 
 import (

@@ -1,4 +1,5 @@
-// Package lookup resolves the values of --subject and --backend for locksim and lockbench.
+// Package lookup resolves the values of --subject and --backend for locksim and lockbench. Begin
+// with [Subject]. [CheckLinked] decides whether a command must be handed over to lockproof-full.
 package lookup
 
 import (

@@ -1,5 +1,5 @@
-// Package stall measures when the host failed to run this process or a client's, because it was overloaded or
-// suspended. Such delays do not count against a lock.
+// Package stall measures when the host failed to run this process or a client's, because it was
+// overloaded or suspended. Such delays do not count against a lock. Begin with [Monitor].
 package stall
 
 import (

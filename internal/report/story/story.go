@@ -1,5 +1,6 @@
-// Package story tells how a finding came about, as a short list of events, requests and faults. It reads only the
-// history and the requests of a run, and so works alike for whatever generated them.
+// Package story tells how a finding came about, as a short list of events, requests and faults. It
+// reads only the history and the requests of a run, and so works alike for whatever generated them.
+// Begin with [Of].
 //
 // A story is made in four steps. Each event and request near the finding becomes a line. The start and the result
 // of a call become notes on its requests. Repeated lines are counted. If too many lines are left, the least telling

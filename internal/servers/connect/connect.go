@@ -9,7 +9,7 @@
 // anything; package servers does that for tests. [Redis], [Etcd] and the like return
 // just the client, configured as for a store.
 //
-// The package links the SDK of every backend.
+// The package links the SDK of every backend. Begin with [Backend].
 package connect
 
 import (

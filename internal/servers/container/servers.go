@@ -1,5 +1,5 @@
-// Package container finds or starts real database servers for tests and live runs, and says how
-// to connect to them.
+// Package container finds or starts real database servers for tests and live runs, and says how to
+// connect to them. Begin with [Start].
 //
 // [Start] uses an external server if the store's usual environment variable names
 // one. Otherwise it starts a child process with package local or, if the server is not installed,

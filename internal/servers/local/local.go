@@ -1,6 +1,7 @@
 // Package local installs database servers, and runs them on the loopback interface: NATS embedded,
 // and the others as child processes. It links no other SDK, and talks to a server through its own
-// command-line client or HTTP. Package servers adds external servers, Docker and clients.
+// command-line client or HTTP. Package container adds external servers and Docker, and package sdk
+// adds clients. Begin with [Kind], which describes one server, and with [Process].
 //
 // Starting a server returns once the server responds. The context bounds only the start; the
 // caller must call Stop. If the server is not installed, the error is a [*MissingError]. Nothing is

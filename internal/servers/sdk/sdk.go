@@ -1,7 +1,7 @@
 // Package sdk has the backends of package servers with a lock.Store on each, for locks that are
-// written against that interface. It also uses external servers and Docker. It links the SDK of every
-// store, which takes minutes to compile.
-// The public package testbed/sdk offers it to users of locktest.
+// written against that interface. It also uses external servers and Docker. It links the SDK of
+// every store, which takes minutes to compile. The public package testbed/sdk offers it to users of
+// locktest. Begin with [All], and with the type driver, which makes the clients of one backend.
 package sdk
 
 import (

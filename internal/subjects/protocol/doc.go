@@ -1,6 +1,6 @@
 // Package protocol defines the messages between the harness and a lock that runs as a separate
 // program, in any language: one JSON object per line on the program's standard input and output.
-// docs/reference/subject-protocol.md is the specification.
+// docs/reference/subject-protocol.md is the specification. Begin with [Request] and [Response].
 //
 // The harness sends a Request and the program sends a Response with the same ID. The program may
 // also send unsolicited Responses to report that a lease was lost or renewed.

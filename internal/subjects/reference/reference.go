@@ -1,5 +1,6 @@
 // Package reference provides package lock as a subject, in several variants, and the mutants of it
-// that the harness must catch.
+// that Lockproof must catch. A mutant is the lock with one deliberate bug. Begin with [Subject] and
+// [Mutants].
 package reference
 
 import (

@@ -1,5 +1,5 @@
-// Package storetest provides helpers and checks that the tests of several backends
-// share.
+// Package storetest provides helpers and checks that the tests of several backends share. Begin
+// with [Contract].
 package storetest
 
 import (

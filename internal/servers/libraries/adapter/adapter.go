@@ -1,5 +1,5 @@
-// Package adapter has an adapter for each library in package libraries, written with the Go kit. Each
-// uses its library as the documentation advises, and declares no promises.
+// Package adapter has an adapter for each library in package libraries, written with the Go kit.
+// Each uses its library as the documentation advises, and declares no promises. Begin with [Run].
 package adapter
 
 import (
