@@ -242,7 +242,7 @@ func TestBackendWithoutSDKNamesThisPackage(t *testing.T) {
 	s := scenario.Scenario{Subject: reference.Name, Backend: "docstore-mem"}.WithDefaults()
 	_, store := random.Run(t.Context(), reference.Subject(), s, servers.All()...)
 	for _, err := range []error{external, store} {
-		if err == nil || !strings.Contains(err.Error(), "internal/servers/sdk") {
+		if err == nil || !strings.Contains(err.Error(), "testbed/sdk") {
 			t.Errorf("got %v", err)
 		}
 	}
