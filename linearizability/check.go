@@ -85,10 +85,11 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 // Validate returns an error if h is malformed. [Check] refuses a malformed history, because a
 // mistake in the recording would look like a bug in the lock.
 //
-// A process here is a value of history.Event.Process, and not a process of the operating system. In
-// a valid history:
+// A process here is a sequence of calls by one thread of a client, and not a process of the
+// operating system. history.Event.Process has its number. The thread continues as a new process
+// after a call whose outcome is unknown. In a valid history:
 //
-//   - Times never decrease, and each phase is allowed for its operation.
+//   - Times never decrease. No event has a phase that its operation does not allow.
 //   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
 //     call is open between the two events.
 //   - A process has at most one open acquire per lock. It has at most one open renew and one open

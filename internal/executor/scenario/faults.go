@@ -45,9 +45,9 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
-	// Each key of this map is something that certain faults need. Its value is true if the run
-	// lacks that thing. The method Check returns an error if the fault needs something that is
-	// lacking.
+	// Some faults need an ability, such as a clock that can be changed. This map says which abilities
+	// the run lacks, so true means that the ability is missing. The method Check returns an error if
+	// the fault needs a missing ability.
 	err := live.Lacks{
 		// A subject that runs in this process and makes its own connections reads the real clock,
 		// which no fault can change.
@@ -78,8 +78,8 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 		// An offset or a jump changes only the wall clock, and the program can set that clock.
 		return nil
 	case wall && p.WallClockErr != nil:
-		// The program cannot set its wall clock, but libfaketime may be able to offset that clock
-		// from outside.
+		// The program cannot set its wall clock, but libfaketime may be able to offset that clock from
+		// outside. WallClockErr returns nil if that works, and otherwise the reason why not.
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

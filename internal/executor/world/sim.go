@@ -22,7 +22,7 @@ type Sim struct {
 	config Config
 	// log is the log of requests. It is nil if config.Log is LogNothing.
 	log *wire.Log
-	// fail cancels the context that Run gives to its callback, main. It is nil before Run.
+	// "fail" cancels the context that Run gives to its callback, "main". It is nil before Run.
 	fail context.CancelCauseFunc
 	// facts collects two things that the simulator reports during the run: the clients' writes, and
 	// any tampering with records.
@@ -108,8 +108,8 @@ func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime))
 	// shorter intervals. Their length has no effect on the outcome of the run.
 	step := max(time.Millisecond, min(ctxCheckInterval, 100*s.TTL.D())/time.Duration(s.Clients))
 	for !returned {
-		// ctx is canceled from outside the simulation, which wakes no sleeping task. So pass the
-		// cancellation on through Fail, whose simulated event does wake main.
+		// If ctx is canceled, that happens outside the simulation, and so wakes no sleeping task. Pass
+		// the cancellation on through Fail. It schedules a simulated event, which does wake "main".
 		if ctx.Err() != nil {
 			w.Fail(context.Cause(ctx))
 		}
@@ -214,10 +214,10 @@ func (m *simMachine) Choose(stream string, n uint64) uint64 { return m.w.Choose(
 
 func (m *simMachine) Access(ctx context.Context, f func()) error { return m.RoundTrip(ctx, f) }
 
-// Watch implements Machine. It calls poll from two places. An alarm of the simulator calls it at
+// Watch implements Machine. It calls "poll" from two places. An alarm of the simulator calls it at
 // the exact instant at which the lease expires, even if the client is paused then. In addition, a
 // task (a simulated goroutine) of the client waits until the lock reports the end of the lease,
-// calls poll once, and exits.
+// calls "poll" once, and exits.
 func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
 	var stop func() bool // cancels the latest alarm
@@ -257,6 +257,7 @@ func (m *simMachine) ReachedAt(local, now time.Duration) (at time.Duration, ok b
 	return now, m.Local() >= local
 }
 
-// CertainUntil implements Machine. It returns "now", the time of the poll that saw the change. That
-// is exact, because Watch polls a lease at the very instant at which the lease changes.
+// CertainUntil implements Machine. A poll at the time "now" has found that a lease has changed, for
+// example by being lost. CertainUntil returns until when the lease was certainly unchanged. In the
+// simulator that is "now", because Watch polls a lease at the very instant at which it changes.
 func (m *simMachine) CertainUntil(_, now time.Duration) time.Duration { return now }

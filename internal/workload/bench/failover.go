@@ -122,7 +122,7 @@ func failoverAnswer(cells []result.Cell) string {
 }
 
 // failover starts the clients, and adds a cell for each combination of a failure and a set of
-// background faults. The callback labels returns the labels of the cell for such a combination.
+// background faults. The callback "labels" returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
 	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
@@ -250,15 +250,18 @@ func (s *session) canInject(f fault.Effect) error {
 
 // measure takes the samples of one cell, and adds them to t. "faults" has the background faults.
 // measure sets up a batch of locks and makes the holder fail. It repeats that until there are enough
-// samples, the time is up, or a lock is not taken over in time. For NoFailure it calls watch
-// instead.
+// samples, the time is up, or a lock is not taken over in time. For NoFailure it calls the method
+// "watch" instead.
 //
-// A background partition recurs. The time from the start of one partition to the start of the next
-// is divided into PartitionPeriod equal parts. The batches fail in these parts in turn, so that some
-// failures happen while the waiter is cut off.
+// A background partition recurs in a cycle. The cycle consists of equally long parts, and the
+// constant PartitionPeriod is their number. The client is cut off in the first part, and connected
+// in the others. With each batch, the holder fails in the next part of the waiter's cycle. Some
+// failures thus happen while the waiter is cut off.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
-	// The waiter's partitions start later, just before each failure. If they started now, the setup
-	// of a batch would wait them out, and few failures would coincide with one.
+	// Start the background faults. The holder gets all of them now. The waiter gets only "steady",
+	// the faults other than partitions. Its partitions start just before each failure, because some
+	// must coincide with the failure to delay the takeover. If they started now, the setup of a batch
+	// would wait them out.
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
 	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
@@ -277,14 +280,15 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	if partition > 0 {
 		minBatches = PartitionPeriod // one batch for each part; see above
 	}
-	// batches is the number of batches that are expected to be needed for all samples.
+	// "batches" is the number of batches that are expected to be needed for all samples.
 	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
-	// lost counts the locks that the holder lost before it was made to fail.
+	// "lost" counts the locks that the holder lost before it was made to fail.
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		// Shrink the last batch to the number of samples that are still needed. Do not shrink it under
-		// a recurring partition, where each of the PartitionPeriod parts must have the same weight.
+		// Shrink the last batch to the samples that are still needed, but not below minParallel. Do not
+		// shrink it under a recurring partition, where each part of the cycle must have the same
+		// weight.
 		if partition == 0 {
 			n = min(n, max(f.c.Samples-t.count(), minParallel))
 		}
@@ -299,7 +303,8 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 			}
 			stop := func() error { return nil }
 			if partition > 0 {
-				// Start the waiter's partitions, so that the failure falls into this batch's part.
+				// Start the waiter's cycle of partitions at a random point in part i%PartitionPeriod of the
+				// cycle. The holder fails right away, and so within that part.
 				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
 				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
 			}
@@ -363,7 +368,9 @@ func (b *batch) kept() []bool {
 // calls "heal" to end the failure.
 //
 // "began" is the time of the failure, and "kept" says which locks the holder still had just before
-// it. The other locks give no sample. takeOver returns how many locks were lost that early.
+// it. The result "lost" counts the locks that the holder had lost before the failure. These are the
+// locks that were not kept, and those that the waiter was granted before "began". They give no
+// sample.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))

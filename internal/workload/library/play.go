@@ -15,7 +15,7 @@ import (
 )
 
 // Play runs the probe of the scenario s, and returns the result, which has not been checked yet.
-// The status of the outcome is executor.ProbeNotReached if a fault did not fire, and is empty
+// The result's Outcome.Status is executor.ProbeNotReached if a fault did not fire, and is empty
 // otherwise.
 //
 // The argument "at" says which clients may reuse the processes of earlier probes. The argument
@@ -147,7 +147,8 @@ func (p *player) result(stuck bool) *executor.Result {
 	r.Outcome.Situation = p.situation
 	// Reading the state of an acquire may call into the subject, so skip that if the subject hangs.
 	if own := p.of[victim]; len(own) > 0 && !stuck {
-		// The victim's first acquire shows what the lock's leases offer.
+		// Learn from the victim's first acquire how long a new lease is valid, whether a call can renew
+		// it, and whether the client can be closed.
 		s := own[0].Status()
 		r.Outcome.Validity = s.Validity
 		r.Outcome.Manual = s.Renewable

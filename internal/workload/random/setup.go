@@ -24,8 +24,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// maxFixedLease is how long a control run waits for a takeover. It is long enough for a library
-// that ignores the ttl and uses its own default lease, because such defaults are a minute or less.
+// maxFixedLease is the longest time that a control run waits for a takeover. A library may ignore
+// the ttl and give its leases a default length. Such defaults are a minute or less, so this wait
+// outlasts them. "Fixed" refers to that length here, and says nothing about renewal.
 const maxFixedLease = 70 * time.Second
 
 // CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
@@ -33,11 +34,10 @@ const maxFixedLease = 70 * time.Second
 // come from either the set-up or the lock, CheckSetup makes control runs to find out which. The
 // argument "backends" must contain the scenario's backend, as for [Run].
 //
-// The argument "properties" has the verdict for each property. The verdicts are those of r or, if r
-// is one run of a campaign, those of the whole campaign.
-//
-// A violated safety property is normally not blamed on the set-up, so that a set-up error does not
-// hide two concurrent holders.
+// The argument "properties" is used only to find violated safety properties. These are normally not
+// blamed on the set-up, so that a set-up error does not hide two concurrent holders. If r is one
+// run of a campaign, pass the properties of the whole campaign, because another run may have such a
+// violation. Otherwise pass those of r. All other verdicts are read from r.Verdict.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
@@ -62,8 +62,9 @@ func CheckSetup(
 	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
 	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{verdict.LockLinearizability}):
-		// The one safety violation that is blamed on the set-up: the lock promises a longer lease
-		// than the ttl, so even a correct takeover seems to come too early.
+		// This is the one safety violation that is blamed on the set-up. The lock promises a longer
+		// lease than the ttl, and the checker trusts that promise. But the real lease lasts only for
+		// the ttl, so even a correct takeover seems to come too early.
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; "+
 			"derive the promise from the settings, or raise the ttl",
 			executor.ErrSetup, lease, s.TTL)
@@ -79,7 +80,8 @@ func CheckSetup(
 			return err
 		}
 	}
-	// A lock that seems stuck may only have a longer lease than the ttl.
+	// A lock that seems stuck may only ignore the ttl. If its real lease is longer, every takeover
+	// comes late.
 	if r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInPrologue(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
@@ -131,9 +133,9 @@ type controlRunner struct {
 	stores   []backend.Kind
 }
 
-// fixedLease returns a set-up error if the length of the subject's lease does not follow the ttl.
-// The argument "bound" is the longest time that a takeover may need without violating the property
-// "progress".
+// fixedLease returns a set-up error if the subject's lease has the same length whatever the ttl.
+// Whether the lease is renewed does not matter here. The argument "bound" is the longest time that
+// a takeover may need without violating the property "progress".
 //
 // fixedLease measures a takeover with the scenario's ttl. If the takeover is within the bound,
 // fixedLease returns nil. Otherwise it measures again with twice the ttl. A takeover that is about

@@ -29,9 +29,10 @@ func (g *group) firstRun() {
 	// g.requests can use this time to learn which ambiguous replies are ordinary.
 	first := g.Replicas()[0]
 	g.startFirst(replica.FirstUnits)
+	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
 	g.learnSubmissions()
-	// Stop learning before the other replicas start. From then on, an ambiguous reply may mean that
-	// the first replica has lost the race for a task.
+	// Stop the classifier's learning before the other replicas start. From then on, an ambiguous
+	// reply may mean that the first replica has lost the race for a task.
 	g.requests.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
@@ -144,8 +145,9 @@ func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
 // length of tasks is then unknown.
 func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*limits.WorkSlack }
 
-// missedTask reports whether the fault of a probe in the step Work came too late to interrupt a
-// task. Such a probe gets the status executor.ProbeNotReached.
+// missedTask reports whether a probe's fault was meant to interrupt a task, but came too late. Such
+// a probe gets the status executor.ProbeNotReached. Only a fault that begins in the step [Work],
+// while the victim runs a task, can miss in this way.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
 	// A fault that is aimed at a request never counts as too late. Nor does a fault among tasks

@@ -85,7 +85,9 @@ func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interv
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
-			// There is no ttl to wait for, so wait for the client's next grant.
+			// There is no ttl to wait for, so wait for the client's next grant. That grant shows that the
+			// client has reached the store again. Assume that its earlier requests have arrived by then,
+			// or never will.
 			from = x.reconnectedAt(l, client, from, x.End)
 		case len(p.Disturbed) == 0:
 			// The history does not say whom the faults hit. So the client counts as disturbed until
@@ -128,7 +130,7 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 
 // reconnectedAt returns when a client is known to have reached the store again after the time
 // "from". That is when the client was first granted l by an acquire that was sent at or after
-// "from". If there is no such grant before the limit, the result is max(from, limit).
+// "from". If there is no such grant before the time "limit", the result is max(from, limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -141,9 +143,11 @@ func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) ti
 	return max(from, limit)
 }
 
-// lastResponse returns the time by which g was certainly over. If g was released successfully, that
-// is when the release returned, or when a successful renewal returned if that was later. For any
-// other grant it is Never, because the lease may still be in the store.
+// lastResponse returns when the last successful call on g returned, if g was released successfully.
+// Nothing after that time can affect g. The last call is normally the release. But a renewal may
+// overlap the release and return later, and until then tampering or a retake can affect its result.
+//
+// Without a successful release the result is Never, because the lease may still be in the store.
 func (x *Index) lastResponse(g *Grant) time.Duration {
 	if !g.Release.Succeeded() {
 		return Never
@@ -173,7 +177,8 @@ func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 
 // setDoubt records in g.Doubt why g may have ended at the given time.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
-	// Keep the reason only if the given time comes before the expiry, retake and release of g.
+	// g.Doubt explains the earliest possible end of g. So set it only if the given time comes before
+	// every end that is known so far: the expiry, a retake and the release.
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
@@ -182,10 +187,11 @@ func (g *Grant) setDoubt(from time.Duration, why Exemption) {
 // findRetakes finds the grants of l that may be retakes, and sets the Bounds that follow from them.
 // Some locks identify a holder only by its client, so a client that acquires again is given the
 // lease that it already has. From then on both grants are one lease, and releasing the older grant
-// may also end the newer grant:
+// may also end the newer grant. In this example, one client has both grants. "=" is a hold, and "-"
+// is the time from the end of the hold until its release:
 //
-//	grant 1  |======= paused ... - - - - release|
-//	grant 2                |=====================?
+//	grant 1  |=======- - - - - - - - - - release|
+//	grant 2             |=======================?   the release of grant 1 may end it here
 //
 // An acquire in doubt may be a retake too, although it returned no grant.
 func (x *Index) findRetakes(l *Lock, p *history.Promises) {
@@ -201,7 +207,7 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		// older has the earlier grants that may be the same lease as g.
+		// "older" has the earlier grants that may be the same lease as g.
 		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
@@ -217,25 +223,28 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
-				// If the two acquires overlapped and no tokens order them, orderGrants has put a shared
-				// grant second only as a guess. Then g may be the retake instead.
+				// Two acquires may overlap, with no tokens to order them. orderGrants then guesses that a
+				// shared grant came after an exclusive one. So if "next" is shared, it may really have come
+				// first, and g may be the retake.
 				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
 
-			// Apply the client's other calls since the lease of g was last extended. The extension
-			// showed that the lease was intact, so earlier calls did not end it.
+			// Record whether the client's other calls may have ended g. Skip the calls that had settled
+			// before the lease was last extended, because the extension shows that they did not end it.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
 			if g.Retaken <= x.confirmedAt(g) {
-				// A retake may have come before the extension. The extension then shows only that the
-				// retake was intact, and not that g was. So apply all calls since the acquire.
+				// The client may have retaken the lock before the extension. An earlier call may then have
+				// ended the lease unnoticed, because the retake would have restored it. So consider all
+				// calls from the acquire of g onward.
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// g is merged if a retake may have come before the result of its acquire, a renewal or its
-			// release. That result may then describe the retake, and not g.
+			// The acquire, the renewals and the release of g each have a result. If a retake may have
+			// come before one of these results, that result may describe the retake, and not g. Merged
+			// records that the two cannot be told apart.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
 				// No result can be confused, so a retake is just another way for g to end.
@@ -250,8 +259,9 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 }
 
-// limitKept lowers Bounds.Kept and Bounds.KeptMode, the times until which a client certainly had
-// the lock. It is given the grants of one client, as ordered by orderGrants.
+// limitKept lowers Bounds.Kept, the time until which a client certainly had the lock. It also sets
+// Bounds.KeptMode, the time until which the client certainly had it in the mode of the grant. It is
+// given the grants of one client, as ordered by orderGrants.
 //
 // A later grant of the client may be the same lease as an earlier one. So releasing the later grant
 // may free the lock, and a later shared acquire may make the lease a shared one.
@@ -277,8 +287,8 @@ func orderGrants(own []*Grant, p *history.Promises) {
 	lostEarly := func(g *Grant) bool {
 		return g.Refusal.To < g.Expiry || g.ReleaseFailedInStore(p) && g.Release.ReturnedAt() < g.Expiry
 	}
-	// The function precedes is given two grants, where a normally returned after b. It reports
-	// whether a must nevertheless be put before b.
+	// The function "precedes" reports whether the grant "a" must be moved before the grant "b". The
+	// sort below calls it only when "a" returned after "b".
 	precedes := func(a, b *Grant) bool {
 		switch {
 		case a.Sent > b.Acquire.To:
@@ -295,7 +305,7 @@ func orderGrants(own []*Grant, p *history.Promises) {
 		// lock, because a lease that ends up shared excludes fewer clients.
 		return a.Mode == history.Exclusive && b.Mode == history.Shared
 	}
-	// This is an insertion sort, because precedes is not the total order that slices.SortFunc
+	// This is an insertion sort, because "precedes" is not the total order that slices.SortFunc
 	// needs.
 	for i := range own {
 		for k := i; k > 0 && precedes(own[k], own[k-1]); k-- {
@@ -307,9 +317,10 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor returns the grant that the store may have made first among the given grants, or nil if
-// there are none. The grants belong to one client, and are sorted by orderGrants, so the result is
-// normally grants[0].
+// successor returns the grant that may have directly followed some grant of a client, or nil if
+// there is none. "grants" has the client's later grants, as sorted by orderGrants. The result is
+// normally grants[0]. But where acquires overlapped, that order may be a guess. So successor
+// prefers the grant that was requested first, unless its token shows that it came after grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
@@ -452,9 +463,10 @@ func (x *Index) DamagedDuring(lock string, from, to time.Duration) bool {
 	return k < len(all) && all[k].From <= to
 }
 
-// ReleaseFailedInStore reports whether the release of g certainly failed because the store no longer
-// had the lease. A release that fails after the lease may have expired by the holder's clock does
-// not count. A library may refuse such a release without asking the store.
+// ReleaseFailedInStore reports whether the release of g certainly failed because the store no
+// longer had the lease. The failure must come before the lease can have expired by the holder's
+// clock. A later failure proves nothing, because a library may refuse to release an expired lease
+// without asking the store.
 func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
 	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }

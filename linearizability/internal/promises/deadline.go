@@ -16,9 +16,9 @@ import (
 // limit d. The case lasted for the interval [from, to]. checkDeadline returns the deadline, and
 // whether the deadline was missed.
 //
-// If the case ended within d, it is tallied as the argument "early". The caller passes NotExempt if
-// the client did what it had to, and ExemptCutShort if something else, such as a crash, ended the
-// case.
+// The argument "early" says how to tally the case if it ended within d. The caller sets it to
+// NotExempt if the client did what it had to. It sets it to ExemptCutShort if something else, such
+// as a crash, ended the case.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
@@ -90,8 +90,8 @@ func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	return index.NotExempt
 }
 
-// measured reports whether the store can be assumed to have responded promptly to a call. The
-// argument ret is the event with which the call returned.
+// The method "measured" reports whether the store can be assumed to have responded promptly to a
+// call. The argument "ret" is the event with which the call returned.
 //
 // The executor records with each result how many requests the call sent. If the server was slow
 // during a call although no fault was injected, the executor marks the call by leaving that number

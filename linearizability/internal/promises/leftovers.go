@@ -23,8 +23,8 @@ func handOffTrips(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
-// handOffLimit returns how long a free lock may take to reach a waiter, unless a client has left an
-// entry behind in the queue of waiters (see place.dead).
+// handOffLimit returns how long a free lock may take to reach a waiter. The limit does not allow
+// for an entry that a client has left behind in the queue of waiters (see place.dead).
 func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
 
 // withdrawnBy returns the time by which the client has withdrawn t, an acquire in doubt. To withdraw
@@ -44,8 +44,9 @@ func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []h
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	// The withdrawal lies within [began, done]. Without a fault, the client begins to withdraw when
-	// its caller stops waiting.
+	// The withdrawal lies between the times "began" and "done". Without a fault, the client begins to
+	// withdraw when its caller stops waiting. It must be done within the limit of a hand-off, because
+	// the promise HandOff also covers a client that waits behind an abandoned acquire.
 	began := x.WaitEnd(t)
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {

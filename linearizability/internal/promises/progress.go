@@ -124,10 +124,11 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 }
 
 // idleLock returns the intervals in which a client asked for l while nobody held it. It ignores
-// free periods that are no longer than bound, because they cannot be violations.
+// free periods that are no longer than "bound", because they cannot be violations.
 //
-// The waits of different clients are not joined into one interval. A new waiter may itself have to
-// see the lock's record stay unchanged for a whole ttl before it can tell that the holder has died.
+// The waits of different clients are not joined into one interval, because each new waiter may need
+// the full time. In some locks, a waiter learns that the holder has died only by watching the
+// lock's record stay unchanged for a whole ttl.
 //
 // The last argument is the result of deathsInQueue for l.
 func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) (all []idleTime) {
@@ -155,9 +156,10 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
-		// The entry of a crashed waiter may stay in the lock's queue. This acquire must queue behind
-		// the entry of any waiter that crashed before the acquire began. So count the demand only
-		// from the last such crash.
+		// The entry of a crashed waiter may stay in the lock's queue until it times out. If the crash
+		// came before this acquire began, the acquire must queue behind that entry. The bound leaves
+		// time for the entry to time out, but each further crash may add another such wait. So count
+		// the demand only from the last crash before this acquire.
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
@@ -204,10 +206,10 @@ const (
 // idlePermit returns the intervals in which the semaphore l had both a free permit and a waiter. It
 // returns nil if l is not a semaphore.
 //
-// The waits of all clients count together, and a grant does not end an interval. Otherwise a stuck
-// permit would go unnoticed as long as every waiter soon gets another permit. For example, each
-// wait in this faulty semaphore is short, but there is always both a waiter and a permit that no
-// client holds:
+// The waits of all clients count together. An interval goes on after a grant if there is still a
+// free permit and a waiter. Otherwise a stuck permit would go unnoticed as long as every waiter
+// soon gets another permit. For example, each wait in this faulty semaphore is short, but there is
+// always both a waiter and a permit that no client holds:
 //
 //	permit 1  |== c1 ==|== c2 ==|== c3 ==|== c1 ==|
 //	permit 2  . . . . . . . . . . . . . . . . . . .   leaked: no client knows that it has it

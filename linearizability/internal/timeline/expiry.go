@@ -1,8 +1,8 @@
 package timeline
 
-// This file decides from when the lease behind a hold may have ended without a bug in the lock. Such
-// a time is an excuse, and there are two kinds: see UnavoidableExpiry and ServerFault. The file also
-// finds the evidence that a lease has really ended: see Takeover and LostAt.
+// This file decides from when the lease behind a hold may have ended without a bug in the lock.
+// There are two kinds of excuse for such an end: see UnavoidableExpiry and ServerFault. The file
+// also finds the evidence that a lease has really ended: see Takeover and LostAt.
 
 import (
 	"slices"

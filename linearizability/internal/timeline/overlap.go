@@ -24,12 +24,15 @@ import (
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
+		// The model may also check that fencing tokens grow. A client that acquires its own lease again
+		// may keep its token, and a hold does not show whether that happened. So favor the lock, and
+		// mark every hold as Reacquired, which lets a client repeat its token.
 		m := &model.Hold{
 			ID:         i,
 			Client:     h.Client,
 			Shared:     h.Mode == history.Shared,
 			Token:      h.Token,
-			Reacquired: true, // a client may repeat the token of its previous hold
+			Reacquired: true,
 		}
 		// Package model accepts a range of possible times for the start of a hold, and another for
 		// its end. Give it only the latest start and the earliest end. That favors the lock,
@@ -66,8 +69,8 @@ func (p *Pass) Conflict(
 }
 
 // Overlap returns the symptom for holds that together need more permits than the lock has. The
-// holds in conflict must be in the order in which the holds began. The symptom is attributed to the
-// last hold, because its grant exceeded the limit.
+// argument "conflict" must list these holds in the order in which they began. The symptom is
+// attributed to the last hold, because its grant exceeded the limit.
 func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 	first, last := conflict[0], conflict[len(conflict)-1]
 	s := verdict.Symptom{

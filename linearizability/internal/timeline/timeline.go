@@ -10,14 +10,17 @@
 // events that a report shows.
 //
 // A probe is a short script of calls with up to two faults, and a random run is a long run with
-// random calls and faults. The subject of a probe may be an application: an unmodified program,
+// random calls and faults. The subject of a probe may be an application: an unmodified executable,
 // whose running copies are called replicas. A replica counts as holding the lock while it works. A
 // pause is a fault that stops one client, whereas a stall is an unplanned time in which the host or
-// the server did not run.
+// the server did not run. A fault has healed when it has ended.
 //
-// A fault may give even a correct lock a reason to lose a lease, for example if it pauses the holder
-// for long. The time from which the lease may be lost is called the excuse. A fault has healed when
-// it has ended. Limits such as Brief and Expiry are fields of [limits.Timing].
+// An excuse is a fault or stall because of which even a correct lock may fail. For example, a long
+// pause of the holder excuses the loss of its lease. The code stores an excuse as the time
+// from which it applies.
+//
+// The time limits are fields of [limits.Timing]. For example, Expiry is how long a takeover may
+// need, and a fault that is shorter than Brief should not cost a holder its lease.
 package timeline
 
 import (
@@ -84,8 +87,10 @@ func (t *Timeline) readProbe() {
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
-		// An OpClaim is a replica's write of the lock's record. If it succeeded and has no TTL, it
-		// released the lock. Count such a release as a request.
+		// An OpClaim is a replica's write of the lock's record, and has nothing to do with the claim of
+		// a task. If the write succeeded and has no TTL, it released the lock. Each write is already
+		// recorded as an OpRequest, but that event does not show a release. So add the OpClaim of a
+		// release too, from which the rules can tell that the lease has ended.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
