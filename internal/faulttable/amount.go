@@ -32,8 +32,10 @@ const (
 	MaxShift = 10 * 365 * 24 * int64(time.Hour)
 	// MaxDelay bounds delays and ages.
 	MaxDelay = 24 * int64(time.Hour)
-	// A clock may run at 0.01 to 11 times true speed.
-	MinRate, MaxRate = -990_000, 10_000_000
+	// MinRate is the error of the slowest clock, in parts per million: 0.01 times true speed.
+	MinRate = -990_000
+	// MaxRate is the error of the fastest clock, in parts per million: 11 times true speed.
+	MaxRate = 10_000_000
 	// Certain is a probability of one.
 	Certain = 1000
 )

@@ -122,11 +122,11 @@ var ErrNoServer = errors.New("the backend has no server")
 var ErrWrongKind = errors.New("the subject is of another kind")
 
 // WrongKind returns an error with the text of err that wraps both err and ErrWrongKind.
-func WrongKind(err error) error { return wrongKind{err} }
+func WrongKind(err error) error { return wrongKindError{err} }
 
-type wrongKind struct{ error }
+type wrongKindError struct{ error }
 
-func (e wrongKind) Unwrap() []error { return []error{e.error, ErrWrongKind} }
+func (e wrongKindError) Unwrap() []error { return []error{e.error, ErrWrongKind} }
 
 // IsProgramError reports whether err says that a process of an adapter has failed.
 func IsProgramError(err error) bool {
