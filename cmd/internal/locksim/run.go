@@ -266,7 +266,9 @@ func (f *runFlags) campaign(cmd *cobra.Command) (campaign search.Campaign, err e
 		campaign.Seeds = 1
 	}
 	if f.budget > 0 {
-		campaign.Seeds, campaign.Budget, campaign.Rotation = 0, f.budget, f.budgetScenarios(s, rate)
+		campaign.Seeds = 0
+		campaign.Budget = f.budget
+		campaign.Rotation = f.budgetScenarios(s, rate)
 	}
 	return campaign, nil
 }

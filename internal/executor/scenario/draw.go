@@ -166,9 +166,9 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 // A run gets no prologue if it is simulated, has only one client, or asks for short holds.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
-	// On a real server, HoldMax is half a ttl by default. A lower value means that the user wants
-	// short holds, so leave out the prologue, which has a long hold.
-	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < s.TTL/2 {
+	// A HoldMax below the default means that the user wants short holds. The prologue has a long
+	// hold, so leave it out.
+	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < liveHoldMax(s.TTL) {
 		return s
 	}
 	length := prologueLeases * s.TTL

@@ -165,7 +165,7 @@ func (s Scenario) WithDefaults() Scenario {
 		if !Simulated(s.Backend) {
 			// A run in real time is too slow to be repeated for many seeds. Shorter holds and more
 			// crashes fit more hand-offs and takeovers into each run.
-			s.Workload.HoldMax = Duration(ttl / 2)
+			s.Workload.HoldMax = liveHoldMax(s.TTL)
 			s.Workload.Die *= 3
 			// The user may run only one seed. So let every run include readers and calls on the lock's
 			// data, and give every client exactly the ttl that was asked for.
@@ -176,6 +176,9 @@ func (s Scenario) WithDefaults() Scenario {
 	}
 	return s
 }
+
+// liveHoldMax is the default for the longest hold of a random run on a real server.
+func liveHoldMax(ttl Duration) Duration { return ttl / 2 }
 
 // WithLongHolds returns s with holds that last up to three times the ttl. When a fault makes a
 // lease expire, the holder is then likely to be still using the lock. Call WithLongHolds after

@@ -116,8 +116,8 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
 	}
 	// A lease that is far longer than the ttl means that the library was not given the ttl.
-	patience := limits.NewTiming(history.Profile{}, ttl.D()).LivenessTimeout(limits.NoFault)
-	if lease := results[0].Outcome.Validity; lease > max(longest, patience) {
+	livenessTimeout := limits.NewTiming(history.Profile{}, ttl.D()).LivenessTimeout(limits.NoFault)
+	if lease := results[0].Outcome.Validity; lease > max(longest, livenessTimeout) {
 		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; "+
 			"pass the ttl to the library, or accept that time with --ttl %[2]s",
 			executor.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, workload.MaxWorkers))
