@@ -23,36 +23,41 @@ func handOffTrips(p *history.Params) time.Duration {
 	return roundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
-// handOffLimit returns how long a free lock may take to reach a waiter. The limit does not allow
-// for an entry that a client has left behind in the queue of waiters (see place.dead).
+// handOffLimit returns how long a free lock may take to reach a waiter: the promised time HandOff,
+// plus the round trips that a hand-off needs.
 func handOffLimit(p *history.Params) time.Duration { return p.Promises.HandOff + handOffTrips(p) }
 
-// withdrawnBy returns the time by which the client has withdrawn t, an acquire in doubt. To withdraw
-// an acquire is to undo whatever it may have written, so that it no longer occupies the lock. The
-// promise Withdraws says for how long a client keeps trying to do that. A disturbed client needs a
-// few round trips after the disturbance ends:
+// withdrawnBy returns the time by which the acquire t, which is in doubt, has been withdrawn. For
+// example, c0 sends a write that takes the lock, and the reply is lost. The acquire ends with an
+// error, but the lock may now be taken. So c0 withdraws the acquire: it undoes whatever it may have
+// written.
 //
-//	disturbance    [==========================]
+// The promise Withdraws says for how long a client keeps trying to do that. A disturbed client can
+// finish only a few round trips after the disturbance has ended:
+//
+//	disturbance    [..........................]
 //	acquire     |------given up|              |-round trips-|    withdrawn by here
 //	               |<---------- at most Withdraws --------->|
 //
 // The result is index.Never if the client cannot be relied on to withdraw t.
 func (x *checker) withdrawnBy(t *index.Call, p *history.Params, disturbances []history.Interval) time.Duration {
-	// A withdrawal has a time limit only if the lock promises both Withdraws and HandOff. Even
-	// then, there is none if t never returned, if t is a revived attempt, or if the server was slow
-	// during t (see checker.measured).
+	// The time limit of a withdrawal needs both promises, Withdraws and HandOff. It counts from the
+	// return of t, so t must have returned. There is no limit for a revived attempt, because its
+	// client cannot know when the delayed request arrives. Nor is there one if the server was slow
+	// during t (see checker.measured), because the withdrawal may then be slow too.
 	if p.Promises.Withdraws == 0 || p.Promises.HandOff == 0 || !t.Returned() || t.Revived || !x.measured(t.Ended) {
 		return index.Never
 	}
-	// The withdrawal lies between the times "began" and "done". Without a fault, the client begins to
-	// withdraw when its caller stops waiting. It must be done within the limit of a hand-off, because
-	// the promise HandOff also covers a client that waits behind an abandoned acquire.
+	// The variables "began" and "done" are the start and the end of the withdrawal. Without a fault,
+	// the client begins to withdraw when its caller stops waiting.
 	began := x.WaitEnd(t)
+	// Suppose that c1 waits for a lock that t has taken. HandOff promises c1 the lock within
+	// handOffLimit of the end of t, just as after a release. So t must be withdrawn by then.
 	done := t.To + handOffLimit(p)
 	for _, d := range disturbances {
 		if affects(d, t.Client, t.From, done) {
-			// The client may begin as soon as a request fails, and may finish only after the
-			// disturbance.
+			// The disturbance may make a request of t fail, and the client may then begin to withdraw at
+			// once. But it cannot finish until it can reach the store again.
 			began = min(began, max(d.From, t.From))
 			done = max(done, d.To+handOffTrips(p))
 		}
@@ -88,12 +93,12 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 	if known, ok := x.placesOf[l]; ok {
 		return known
 	}
-	// gone(t) is the time by which every entry that was in the queue at the time t is gone. That is
-	// when the lock is granted to a writer whose acquire began after t, because that writer has
-	// queued behind those entries.
+	// gone(t) is the time by which every entry that was in the queue at the time t is gone. For
+	// example, c0 has an entry at the time t. After t, the writer c1 calls acquire, and so queues
+	// behind c0. When c1 is granted the lock, the entry of c0 must be gone.
 	//
-	// Without the promise StrictOrder, a writer may jump the queue if it only tries, or if it waits
-	// with a time limit. The grant to such a writer then does not count.
+	// Without the promise StrictOrder, c1 may jump the queue if it only tries, or if it waits with a
+	// time limit. A grant to such an acquire then proves nothing, and is ignored.
 	gone := x.WritersAfter(l, !p.Promises.StrictOrder)
 	disturbances := x.disturbances(p)
 	var all []place
@@ -101,6 +106,8 @@ func (x *checker) places(l *index.Lock, p *history.Params) []place {
 		// "left" is the time by which the acquire has left the queue. That is normally soon after
 		// the call has ended. Leaving the queue is assumed to take as long as joining it.
 		left := k.Finished + timeToEnqueue(p, k.Client) + p.NoticeSlack + x.TimerSlack
+		// The client may fail to remove its entry by then if it has a slow link, or if the server was
+		// slow during the call.
 		dead := slowLink(p, k.Client) || x.unmeasured(k) != index.NotExempt
 		if k.Returned() && k.InDoubt() {
 			// The client may have to undo a write before it leaves the queue.

@@ -34,8 +34,9 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 	for _, l := range x.Locks {
 		answers += len(l.Grants) + len(l.Attempts)
 		// First check that the unexpired leases never outnumber the permits. Two grants to one client
-		// may overlap, because they may be the same lease. But they must not overlap if the lock
-		// promises NoRetake, which means that a client is never granted a lock that it already holds.
+		// may overlap, because a client that acquires a lock that it already holds may be given its
+		// existing lease again. They must not overlap if the lock promises NoRetake, which rules out
+		// such a second grant.
 		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
 		if p.Promises.Holders > 1 {
 			continue
@@ -79,9 +80,10 @@ func whyUncheckable(p *history.Params) string {
 // Each is a copy of a grant's first hold, with the end moved to the earliest time at which the
 // lease can have ended in the store. It also tallies the grants whose end is uncertain.
 //
-// These intervals find violations that the holds of LeaseHolds miss. LeaseHolds lets a lease end as
-// soon as its holder may have acquired the lock a second time. But other clients must stay out even
-// then, because a second acquire does not free the lock.
+// These intervals find violations that the holds of LeaseHolds miss. For example, c0 is granted the
+// lock, and acquires it again without releasing it. LeaseHolds lets the first grant end as soon as
+// the second acquire was sent, so a grant to c1 during that call would look legal. But c0 has had
+// the lock throughout, so the interval returned here continues through that call.
 func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []*index.Hold) {
 	for _, g := range l.Grants {
 		h := g.Holds[0]
@@ -92,8 +94,9 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
-		// The client may have acquired its own lease a second time, perhaps in shared mode. So make
-		// up to two intervals. In the first, the client certainly had the lock in the mode of g.
+		// The client may have acquired the lock again while it held g. If it did so in shared mode, it
+		// may have turned from a writer into a reader. So make up to two intervals. In the first, the
+		// client certainly had the lock in the mode of g.
 		lease := *h
 		lease.To = max(g.KeptMode, end.From)
 		// In the second, the client was at least a reader, and so kept writers out.
@@ -113,14 +116,16 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 // countDoubt tallies g as exempt if the history leaves open when g ended, and tallies nothing
 // otherwise. The argument "end" is the earliest time at which g may have ended.
 func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promises) {
-	// The release leaves no doubt if it succeeded, or if none was made.
+	// The variable "released" is true if the release leaves no doubt: it succeeded, or none was made
+	// (PhaseInvalid).
 	released := g.Release.Succeeded() || g.Release.Phase() == history.PhaseInvalid
 	switch {
 	case g.Doubt != index.NotExempt:
 		x.tally.Count(g.Doubt)
 	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(p), max(end, g.Expiry) <= g.Acquire.To:
-		// The release may have failed only because the lease had expired by the holder's clock, or
-		// the lease may have expired before the acquire returned.
+		// The lease may have expired at an unknown time. Either its release failed at a time when it
+		// may already have expired by the holder's clock, or it may have expired even before the
+		// acquire returned.
 		x.tally.Count(index.ExemptMayHaveExpired)
 	case !released:
 		// The release is in doubt, or it failed. Even a failed release may have ended the grant:
@@ -133,29 +138,33 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 // "gap" is a part of that interval that is ruled out. It is usually empty.
 func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval) {
 	release := g.Release.From
-	// Begin with the widest interval. It starts with the invoke of the release or with the earliest
-	// possible expiry, whichever comes first. But it does not start before the last successful
-	// renewal was sent (g.Extended), because that renewal shows that the lease still existed.
+	// Begin with the widest interval. It starts at the invoke of the release or at the earliest
+	// possible expiry (g.Expiry), whichever came first. But the lease cannot have ended before its
+	// acquire or its last successful renewal was sent (g.Extended), because the lease existed when
+	// the store handled that request.
 	from, to := max(g.Extended, min(release, g.Expiry)), index.Never
 	// Narrow the interval by the result of the release.
 	switch {
 	case g.Merged:
-		// The client may have acquired the same lease again as another grant. A response about one
-		// grant may then be about the other, so the responses narrow nothing.
+		// The client may have acquired the lock again, at the time g.Retaken, while it still had g.
+		// Both grants may then be one lease in the store. A renewal or release of g may succeed or fail
+		// because of the second grant, so its result does not show when g ended.
 		return interval(max(g.Sent, min(g.Expiry, g.Retaken, release)), to), gap
 	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesHeld:
-		// The lock was held until the release, so the lease ended during that call.
+		// For this grant, a successful release proves that the client held the lock until then. So the
+		// lease ended during that call.
 		from, to = max(g.Release.From, g.Extended), g.Release.ReturnedAt()
 	case g.Release.Succeeded() && g.Proof(p) == history.ReleaseProvesGone:
-		// The lease was over when the release returned, but may have expired before.
+		// For this grant, a successful release proves only that the lease was over when the release
+		// returned. The lease may have expired earlier.
 		to = g.Release.ReturnedAt()
 	case g.ReleaseFailedInStore(p) && g.Release.From > g.Acquire.To:
 		// The store refused the release, because the lease was already over.
 		to = g.Release.ReturnedAt()
 	case g.Release.Result.NotApplied, g.Release.NotAfter() > 0 && g.Release.NotAfter() < from:
-		// The release did not take effect, so the lease can only have expired. Either the history
-		// says NotApplied, or the release could take effect only until NotAfter, and the lease is
-		// known to have existed later than that.
+		// The release did not take effect, so the lease can only have ended by expiring. There are two
+		// ways to know that. The history may say so (NotApplied). Or the release could take effect only
+		// until the time NotAfter, and the lease is known to have existed later than that.
 		from = max(g.Extended, g.Expiry)
 	case g.Release.NotAfter() > 0:
 		// The release is in doubt. It took effect by NotAfter or never, so the lease cannot end
@@ -163,9 +172,10 @@ func possibleEnds(g *index.Grant, p *history.Promises) (end, gap model.Interval)
 		gap = interval(g.Release.NotAfter(), g.Expiry)
 	}
 	if g.Refusal.From > g.Acquire.To {
-		// g.Refusal is a renewal that the store refused, which shows that the lease was over. Ignore
-		// a renewal that was invoked at the very instant of the grant, because it may have been
-		// ordered before the grant.
+		// g.Refusal is a renewal that the store refused, so the lease was over when that call returned.
+		// The condition leaves out a renewal that was invoked at the very instant at which the acquire
+		// returned. Equal times do not show which came first, so that renewal may have been refused
+		// because the lease did not exist yet.
 		to = min(to, g.Refusal.To)
 	}
 	return interval(from, to), gap
@@ -220,8 +230,8 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 //   - A model.Indeterminate hold stands for an acquire in doubt that may explain such a response.
 //     The acquire may or may not have taken effect.
 //
-// The last two arguments have, for each client, the intervals in which it had an acquire in
-// progress, and the intervals in which it certainly had the lock.
+// The parameter "asking" has, for each client, the intervals in which the client had an acquire in
+// progress. The parameter "certain" has the intervals in which it certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
 	// For each client, the end of the last call that named the client as the holder.
 	last := map[int]time.Duration{}
@@ -231,8 +241,8 @@ func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientInterv
 			// The call is in doubt, or its response names nobody, or names a client that did hold
 			// the lock during the call. There is nothing to check.
 		case asking.Of(t.Holder()).Overlapping(t.From, t.To) > 0:
-			// The named client was acquiring the lock. It may have taken the lock without knowing,
-			// and may have lost it again.
+			// The named client had an acquire in progress. That acquire may have taken the lock for a
+			// while without the client's knowledge, so the response may be right.
 			p.Tally.Count(index.ExemptMayBeHeld)
 		default:
 			last[t.Holder()] = max(last[t.Holder()], t.To)
@@ -246,8 +256,8 @@ func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientInterv
 	}
 	for i, t := range l.Attempts {
 		if reported, ok := last[t.Client]; ok && t.InDoubt() && t.From <= reported {
-			// t may have taken the lock, which would explain a later response that names its
-			// client.
+			// The acquire t is in doubt, so it may have taken the lock. That would explain a response
+			// that names the client of t as the holder.
 			holds = append(holds, &model.Hold{
 				ID:      len(l.Grants) + i,
 				Kind:    model.Indeterminate,

@@ -19,7 +19,7 @@ import (
 // loss happens when another client takes the lock over. Time in which the holder is paused does not
 // count:
 //
-//	loss            deadline
+//	loss        notice due
 //	  |-NoticeSlack-|                       the holder is running
 //	  |---[ paused ]----------|             the holder is paused in between
 //
@@ -59,8 +59,10 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 	}
 	// Find when the holder was notified, or else when it stopped needing a notice.
 	notified := min(g.Lost, g.GivenUp(), g.Closed, x.End)
-	// "early" is what to tally if the case ends before the notice is due. If it ends without a
-	// notice, as by a release, it has tested nothing and is exempt.
+	// The variable "early" says how to tally the case if the time "notified" is within the time
+	// limit. If the holder really got a notice then, the lock has passed a test. But if the holder,
+	// for example, released the lock before a notice was due, nothing was tested, so the case is
+	// exempt.
 	early := index.ExemptCutShort
 	if notified == g.Lost {
 		early = index.NotExempt
@@ -85,9 +87,10 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 }
 
 // leaseKept checks that no lease is reported lost, by a loss signal or a failed renewal, while it
-// should still be valid. A lease should be valid for ShortestLease or ShortestHold, whichever is
-// shorter. That time counts from the last extension, which is the moment at which the holder sent
-// its last successful acquire or renewal.
+// should still be valid. The store promises to keep a lease for ShortestLease, and the holder
+// promises to trust it for ShortestHold. So the lease should be valid for the shorter of these
+// times. That time counts from the last extension, which is the moment at which the holder sent its
+// last successful acquire or renewal.
 //
 //	extension
 //	    |======= promised to be valid =======|
@@ -149,15 +152,16 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	case l.NextTamper(g.Sent) <= at:
 		return index.ExemptTampered
 	case min(g.Expiry, g.Retaken) <= at:
-		// Another call of the same client, such as the release of an older grant, may have ended the
-		// lease.
+		// Another call of the same client may have ended the lease. For example, c0 acquires the lock
+		// twice, and the store treats both grants as one lease. When c0 releases the first grant, the
+		// second is lost too.
 		return index.ExemptOwnLease
 	}
-	// A conflicting grant may have replaced g, if its acquire returned since the last extension of
-	// g.
+	// The store may have replaced g with a grant that cannot share the lock with g. Look at the
+	// grants whose acquire returned between the last extension of g and the report of the loss.
 	for _, other := range l.Grants[l.GrantsBefore(loss.Extended):l.GrantsBefore(at+1)] {
-		// The other grant cannot have replaced g if it certainly came first. It did if it has a lower
-		// token, and its acquire also returned earlier.
+		// The other grant cannot have replaced g if the store made it before g. That order counts as
+		// certain only if the other grant has a lower token, and its acquire also returned earlier.
 		lower := p.Tokens && other.Token != 0 && other.Token < g.Token
 		earlier := lower && other.Acquire.To < g.Acquire.To
 		if other != g && !earlier && g.Mode.Excludes(other.Mode) {
@@ -168,8 +172,8 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	// extension.
 	for _, t := range l.Attempts {
 		if t.Revived {
-			// A revived attempt is a late request that can only create its client's own entry in
-			// the store again. That does not end another client's lease.
+			// A revived attempt cannot have replaced g. Its delayed request can only write its own
+			// client's key to the store again, and leaves the lease of g as it is.
 			continue
 		}
 		if t.InDoubt() && t.From <= at && t.AppliedBy() >= loss.Extended {

@@ -58,8 +58,9 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
 			x.stuck(l, idle[i], p)
 		}
-		// Each grant after HealAt is a case. Earlier grants are exempt, and so are acquires that
-		// were still in progress at the end of the history.
+		// Each grant after HealAt is a case. An earlier grant is exempt, because progress is not
+		// required while faults may be active. An acquire that was still in progress at the end of the
+		// history is exempt too, because it might yet have been granted.
 		early := l.GrantsBefore(heal)
 		x.tally[index.ExemptDisturbed] += early
 		x.tally[index.NotExempt] += len(l.Grants) - early
@@ -142,8 +143,9 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 	}
 	free = append(free, idleTime{since, x.momentOf(-1)})
 	free = slices.DeleteFunc(free, func(f idleTime) bool { return f.to.at-f.from.at <= bound })
-	// A demand is a series of acquires by one client that count as one wait. The map has the
-	// interval of each client's latest demand.
+	// A client may wait for the lock by calling acquire again and again, for example with a short
+	// timeout. Such a series of acquires counts as one wait, which is called a demand here. The map
+	// has the interval of each client's latest demand.
 	demands := map[int]idleTime{}
 	for _, k := range l.Acquires {
 		// Extend the client's demand by this acquire. Begin a new demand instead if the gap since
@@ -156,10 +158,10 @@ func (x *checker) idleLock(l *index.Lock, bound time.Duration, deaths []moment) 
 		}
 		d.to = slices.MaxFunc([]moment{ended, d.to}, byTime)
 		demands[client] = d
-		// The entry of a crashed waiter may stay in the lock's queue until it times out. If the crash
-		// came before this acquire began, the acquire must queue behind that entry. The bound leaves
-		// time for the entry to time out, but each further crash may add another such wait. So count
-		// the demand only from the last crash before this acquire.
+		// Count the demand only from the last crash of a waiter before this acquire. For example, c0
+		// crashes while it waits, and its entry stays in the lock's queue until it times out. c1 then
+		// retries its acquire, and has to queue behind that entry. The bound is long enough for one
+		// such timeout. But if c2 crashes too, the next retry of c1 has to wait for another.
 		if n, _ := slices.BinarySearchFunc(deaths, began, byTime); n > 0 {
 			d.from = slices.MaxFunc([]moment{d.from, deaths[n-1]}, byTime)
 		}
@@ -229,8 +231,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		holders[h.Began]++
 		holders[h.Ended]--
 	}
-	// Replay the events of this lock, and all crashes. While the semaphore is idle, the variable
-	// "since" is the start of the idle interval.
+	// Replay the events of this lock. Include all crashes, because a crash names no lock but ends the
+	// acquires and holds of its client. While the semaphore is idle, the variable "since" is the
+	// start of the idle interval.
 	waiting := 0
 	holding := 0
 	idle := false
@@ -244,9 +247,9 @@ func (x *checker) idlePermit(l *index.Lock, p *history.Params) (all []idleTime) 
 		if idle {
 			// Record the interval so far.
 			all = append(all, idleTime{since, now})
-			// A permit may have been in use around e although the history shows no holder; see
-			// withoutHolder. That time must not count as idle, so move the start of the interval
-			// forward by that time.
+			// Around the event e, a permit may have been in use for a while although the history shows no
+			// holder; see withoutHolder. The semaphore was not idle for that while, so shorten the
+			// interval by moving its start later.
 			since.at = min(e.Time(), max(since.at, p.HealAt)+withoutHolder(e, waiters[i] < 0, p))
 		} else {
 			since = now

@@ -69,9 +69,10 @@ func notApplicable(why string) verdict.Property {
 	return verdict.Property{Verdict: verdict.NotApplicable, Detail: why}
 }
 
-// ofOneHolder returns the properties that assume a single holder, and so cannot be checked for a
-// semaphore. They are the keys of the map. A value is true if the lock has explicitly promised the
-// property. The value affects only the wording of the result "not applicable".
+// ofOneHolder returns a map whose keys are the properties that assume a single holder, and so
+// cannot be checked for a semaphore. A value is true if the lock has explicitly promised the
+// property. Check then gives "cannot be checked" as its reason for skipping the property, instead
+// of "not promised".
 func ofOneHolder(p *history.Promises) map[string]bool {
 	return map[string]bool{
 		verdict.ProtectedEffectFenced:   false,

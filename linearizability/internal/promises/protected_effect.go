@@ -44,13 +44,16 @@ func (x *checker) fencedEffect(p *history.Params) verdict.Property {
 }
 
 // unfencedEffect checks the accesses to the resources that ignore tokens. Its result never affects
-// the overall verdict, because no lease can keep a paused holder away from such a resource.
+// the overall verdict, because even a correct lock can fail this check. For example, c0 is paused
+// just before it writes. Its lease expires, and c1 takes the lock and writes. When c0 runs again,
+// nothing stops its write.
 func (x *checker) unfencedEffect(p *history.Params) verdict.Property {
 	return x.protectedEffect(false, p.Promises.Tokens)
 }
 
-// protectedEffect replays the accesses to either the fenced or the unfenced resources. The second
-// argument says whether the lock promises fencing tokens. There are two kinds of violation:
+// protectedEffect replays the accesses to either the fenced or the unfenced resources. The
+// parameter "tokens" says whether the lock promises fencing tokens. There are two kinds of
+// violation:
 //
 //   - An access is stale if the resource accepted it after another access that was made with a
 //     newer grant. It is not stale if both grants are shared.
@@ -80,7 +83,8 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 		}
 		switch {
 		case e.Op == history.OpRead && r.touched && e.Value != r.value:
-			// The resource itself, or the recording, is at fault. That says nothing about the lock.
+			// The read did not return the counter's current value. So the resource or the recording is
+			// broken, and the history says nothing about the lock.
 			return verdict.Property{Verdict: verdict.Unknown, At: e.At, Events: []int{i}, Detail: fmt.Sprintf(
 				"the resource is inconsistent: c%d read %d from the resource of %s at %s, but the last value written was %d",
 				g.Client, e.Value, e.Lock, index.Text(e.Time()), r.value)}

@@ -52,8 +52,9 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at := incidents[next-1]
 		what := "the store lost writes"
-		// An entry of l.Tampered shows a change from outside only if the run is not a probe. In a
-		// probe, the list also has faults of the server, such as a lost write.
+		// In a random run, l.Tampered lists only changes of the record from outside. In a probe, it
+		// also lists faults of the server, such as a lost write. The two cannot be told apart here, so
+		// a probe keeps the default wording.
 		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
 			what = "the record was changed from outside"
 		}
@@ -114,9 +115,9 @@ func (x *checker) incidents(l *index.Lock, p *history.Params) []time.Duration {
 	return slices.Compact(times)
 }
 
-// The method "recovered" returns the parts of the holds that must not overlap. After each incident,
-// holds may overlap for as long as "limit". So each part lies between the end of that time and the
-// next incident.
+// The method "recovered" returns the parts of the holds that must not overlap. The parameter
+// "limit" is how long holds may overlap after an incident. So each part begins at least that long
+// after an incident, and ends no later than the next incident.
 func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limit time.Duration) (parts []*index.Hold) {
 	for _, h := range holds {
 		from := h.From
@@ -132,7 +133,10 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 			}
 			// "due" is when the limit ends. Stalls, and pauses of the holder, make it end later.
 			due := x.Deadline(h.Client, incident, limit)
-			// A hold that began before the limit ended is tallied as exempt.
+			// A hold that began before "due" may rightly overlap others at first, so it is tallied as
+			// exempt. The reason is the incident itself (ExemptTampered) if the hold began within the
+			// promised time. It is ExemptStalled if the hold began after the promised time, but before
+			// "due".
 			switch {
 			case from < incident+limit:
 				why = index.ExemptTampered

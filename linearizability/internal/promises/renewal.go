@@ -103,9 +103,9 @@ func (x *checker) checkGap(h *index.Hold, from time.Duration, next int, every ti
 	}
 }
 
-// leaseRenewed checks that a holder which can reach the store keeps its automatically renewed lease.
-// If such a lease expires or is lost, the network must have been too bad during the last ttl of the
-// hold; see renewalExemption.
+// leaseRenewed checks that a holder which can reach the store keeps its automatically renewed
+// lease. It is a violation if such a lease expires or is lost, unless something in the last ttl of
+// the hold may have prevented its renewal, such as a bad network. See renewalExemption.
 //
 // The network is judged by Params.RoundTrips and Params.Outages, and not by the holder's own
 // requests. So a lock cannot excuse itself by sending no requests, or by not waiting for the
@@ -127,8 +127,9 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			}
 			// The hold is a case: it was lost, or it outlasted one ttl. Look at its last ttl.
 			from := to - (p.TTL + p.MaxDrift())
-			// "busy" has an interval for each acquire or grant of the lock. One of them belongs to g,
-			// so a second one in the last ttl means that the lock was contended.
+			// renewalExemption needs to know whether anybody else wanted the lock in that ttl. The set
+			// "busy" has an interval for each acquire of the lock, whether granted or not. One of them
+			// belongs to g, so a second one means that the lock was contended.
 			why := x.renewalExemption(p, g, index.Span{From: from, To: to}, busy.Overlapping(from, to) > 1)
 			if x.tally.Count(why) && lost {
 				x.unrenewed(p, g, index.Span{From: from, To: to})
@@ -138,8 +139,9 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 	return x.result(first, "no holder that could reach the store lost its lease")
 }
 
-// tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. The
-// client does not retry before then, so these round trips are added to the length of an outage.
+// tripsToNotice is how many round trips a client needs to tell a lost message from a slow one. If a
+// renewal is lost at the very end of an outage, the client waits that long before it retries. So
+// these round trips are added to the length of an outage.
 const tripsToNotice = 2
 
 // renewalExemption returns why the holder of g may have been unable to renew its lease. The result
@@ -157,12 +159,14 @@ func (x *checker) renewalExemption(p *history.Params, g *index.Grant, last index
 		return index.ExemptStalled
 	}
 	span, cut := outageSpan(p.Outages, g.Client, last)
+	// The variable "limit" is the longest round trip with which the lock promises to keep a lease. A
+	// lock may promise a longer one for a holder that has neither a contender nor an outage.
 	limit := p.Promises.MaxRoundTrip
 	if !contended && !cut {
 		limit = max(limit, p.Promises.MaxQuietRoundTrip)
 	}
-	// The slower the round trip, the shorter the outage that the lock must survive. For example, a
-	// round trip that uses half of its limit leaves half of MaxOutage for an outage.
+	// The round trip and the outage share one budget. For example, if the client's round trip takes
+	// half of "limit", the lease has to survive only an outage shorter than half of MaxOutage.
 	used := float64(p.RoundTrips[g.Client]) / float64(limit)
 	switch {
 	case used > 1:

@@ -67,9 +67,12 @@ func (x *checker) refusalExemption(w *index.IntervalSet, l *index.Lock, t *index
 	return index.NotExempt
 }
 
-// mayBeReserved reports whether l may have been kept free for a waiter during an acquire. A lock
-// that declares Reserves may then refuse the acquire, without naming a holder. The argument "call"
-// is the index of the event that began the acquire, and "ret" is the time at which it returned.
+// mayBeReserved reports whether l may have been reserved for a waiter during an acquire. For
+// example, c0 releases the lock, and c1 is next in the queue but has not yet taken the lock. A lock
+// that declares Reserves may refuse a try by c2 at that moment, without naming a holder.
+//
+// The parameter "call" is the index of the event that began the acquire, and "ret" is the time at
+// which the acquire returned.
 func (x *checker) mayBeReserved(l *index.Lock, call int, ret time.Duration, p *history.Params) bool {
 	if !p.Promises.Reserves {
 		return false
@@ -92,8 +95,9 @@ func (x *checker) busyTimes(l *index.Lock, p *history.Params) *index.IntervalSet
 	for _, g := range l.Grants {
 		// A grant may last until a later writer is granted the lock.
 		to := gone(g.Acquire.To)
-		// A successful release may prove that the grant ended earlier. It does not if the client may
-		// have acquired the same lease again.
+		// The lock may promise that a successful release has ended the grant. But if the client may
+		// have acquired the lock again while it held g (g.Retaken), the lock may still be taken after
+		// that release.
 		if g.Release.Succeeded() && g.Retaken == index.Never && g.Proof(&p.Promises) >= history.ReleaseProvesGone {
 			to = min(to, g.Release.ReturnedAt())
 		}

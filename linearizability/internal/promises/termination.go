@@ -49,8 +49,8 @@ func (x *checker) callReturns(p *history.Params) verdict.Property {
 func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []history.Interval) (from, limit time.Duration) {
 	switch {
 	case k.Op == history.OpRenew && !k.Returned() && x.ByGrant[k.Grant].Release.Began >= 0:
-		// A renewal without a result is not a violation if its lease was released, because nobody needs
-		// the result any more.
+		// A renewal that never returned has no limit if its holder called release on the lease, because
+		// nobody needs the result of the renewal any more.
 	case k.Op == history.OpRelease, k.Op == history.OpRenew, k.Op == history.OpClose:
 		return k.From, p.Promises.CallLimit
 	case k.Op != history.OpAcquire:
@@ -63,8 +63,9 @@ func (x *checker) limitOf(k *index.Call, p *history.Params, disturbances []histo
 }
 
 // tryLimit returns how long an undisturbed try may take, or 0 if there is no limit. The limit is
-// one polling interval, plus TryRoundTrips times the sum of all clients' round trips. The other
-// clients count because each of them may get to the store first and make the try start again.
+// TryRoundTrips times the sum of all clients' round trips, plus PollEvery, the time between two
+// reads of a waiter. The other clients' round trips count because each of those clients may write
+// the lock's record first, and so force the try to start again.
 func tryLimit(p *history.Params) time.Duration {
 	if p.Promises.TryRoundTrips == 0 || len(p.RoundTrips) == 0 {
 		return 0
@@ -97,8 +98,8 @@ func (x *checker) lateCall(k *index.Call, from, limit, due time.Duration) {
 	} else if x.Events[k.Ended].Op == history.OpCrash {
 		end = "had not returned when its client crashed at"
 	}
-	// Cite the event with which the caller gave up, if it names the same lock. The close of a whole
-	// client names no lock, and is left out.
+	// Cite the event with which the caller gave up, if that event is about the lock of k. A caller
+	// can also give up by closing its whole client. That event names no lock, and is not cited.
 	if k.GiveUpEvent >= 0 && x.Events[k.GiveUpEvent].Lock == k.Lock {
 		events = append(events, k.GiveUpEvent)
 	}

@@ -13,11 +13,12 @@ import (
 
 // tokenOrder checks the fencing tokens of each lock against three rules:
 //
-//   - A grant that was requested after another grant had returned does not have a smaller token.
+//   - If one grant had returned before a second was requested, the second does not have a smaller
+//     token.
 //   - Two grants have the same token only if both are readers, or if they may be one lease that a
 //     client acquired twice.
-//   - No writer has a token between the old and the new token of a downgrade, because the client
-//     that downgrades holds the lock throughout.
+//   - A downgrade replaces a client's token with a new one. No writer has a token between the two,
+//     because the client that downgrades holds the lock throughout.
 //
 // Package safety also compares tokens, in the order of the holds. This check goes further: it
 // covers readers, semaphores, and grants whose lease had already ended when the acquire returned.
@@ -73,6 +74,7 @@ func (x *checker) comparableTokens(l *index.Lock) [][]*index.Grant {
 // order.
 func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 	slices.SortStableFunc(grants, func(a, b *index.Grant) int { return cmp.Compare(a.Token, b.Token) })
+	// The loop below visits each grant g in that order, and keeps these three variables up to date.
 	var latest *index.Grant // of the grants with a smaller token than g, the last to be requested
 	var writer *index.Grant // of the writers that precede g, the one with the greatest token
 	equal := 0              // the index of the first grant that has the same token as g
@@ -82,7 +84,8 @@ func (x *checker) checkTokens(lock string, grants []*index.Grant) {
 				latest = grants[equal]
 			}
 		}
-		// Look for an earlier grant that has the same token as g, and should not.
+		// Among the grants that precede g and have the same token, look for one that must not share a
+		// token with g.
 		twin := slices.IndexFunc(grants[equal:i], func(o *index.Grant) bool {
 			return o.Mode.Excludes(g.Mode) && !mayBeOneLease(o, g)
 		})

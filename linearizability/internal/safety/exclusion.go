@@ -3,9 +3,10 @@ package safety
 // This file has rule 1, mutual exclusion. It checks that holds do not overlap, that fencing tokens
 // rise, and that a former holder does not act as if it still had the lock.
 //
-// Some overlaps are beyond the control of a lock. For example, a paused client cannot know that its
-// lease has expired, unless the lock has told it when the lease ends. Such a hold has an excuse: a
-// time from which it may overlap other holds. Its client is then called a stale holder.
+// Some overlaps are beyond the control of a lock. For example, c0 is paused, its lease expires, and
+// c1 takes the lock. Unless the lock has told c0 when its lease ends, c0 still considers itself the
+// holder when it runs again. The expiry is an excuse for the hold of c0: from then on, that hold
+// may overlap others. c0 is then called a stale holder.
 
 import (
 	"cmp"
@@ -39,9 +40,10 @@ func MutualExclusion(p *timeline.Pass) {
 	for lock := range p.Holds {
 		holds := Holds(p, lock)
 
-		// Count the cases, that is, the chances for the lock to fail. For a library, a case is an
-		// acquire that was in progress while the lock had no room for it. For an application, each hold
-		// is a case, because the acquires of a replica are not visible.
+		// Count the cases, that is, the chances for the lock to fail. Normally a case is an acquire
+		// that was in progress while the lock had no room for it, and "excess" counts the acquires that
+		// were granted nevertheless. For an application, each hold is a case, because the acquires of a
+		// replica are not visible.
 		cases := len(holds)
 		excess := 0
 		if !p.HasReplicas() {
@@ -93,9 +95,10 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 		implied := *h
 		implied.Token = 0
 		if k := h.Grant.LastSuccess(history.OpDowngrade, index.Never); k != nil && h.EndOp == history.OpRelease {
-			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but no
-			// writer may get in between. So add a shared hold that fills the gap. If the lease may expire
-			// during the gap, the added hold ends at that expiry.
+			// A downgrade from a write lock to a read lock is recorded as a release and an acquire, but
+			// no writer may get in between. So add a shared hold from the end of h until the downgrade
+			// returned. End it sooner if the lease could have expired by then, which is ShortestLease
+			// after the acquire of h began.
 			implied.Mode = history.Shared
 			implied.From = h.To
 			implied.To = max(h.To, min(k.To, h.Acquire.From+p.ShortestLease))
@@ -104,10 +107,13 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 			// The lease had ended, but the reentry succeeded. So the lock claims that the client
 			// was the holder at some instant of the call. Add a hold for that unknown instant.
 			implied.Acquire = k.Span
-			// From and To are swapped on purpose. If a hold ends before it begins,
-			// timeline.ForModel lets Porcupine choose any instant of its acquire.
+			// From and To are swapped on purpose, because that is how to express an unknown instant. If a
+			// hold ends before it begins, timeline.ForModel lets Porcupine place the hold anywhere in the
+			// span Acquire, which here is the reentry.
 			implied.From, implied.To = k.To, k.From
 			implied.Began = k.Ended
+			// A successful reentry tells the client that its lease is valid, so an earlier expiry is no
+			// excuse for this hold.
 			implied.Confirmed = k.From
 			implied.Confirmation = k.Ended
 			if k.Mode == history.Shared { // the caller took a read lock inside its write lock
@@ -123,10 +129,11 @@ func Holds(p *timeline.Pass, lock int) (holds []*index.Hold) {
 // splitAtReentry splits h wherever a reentry may have taken a new lease after the old lease had
 // expired, and returns the parts in order.
 //
-// A holder may ask the lock whether its lease is valid. A yes normally means that the client has had
-// the lock ever since the grant. But suppose that the lease expires, another client takes and
-// releases the lock, and the first client then reenters. A later yes is true of the new lease only.
-// After the split, that answer applies only to the part of h after the reentry.
+// A holder may ask the lock whether its lease is valid, and h.Confirmed is the time of the last
+// yes. A yes normally means that the client has had the lock ever since the grant. But suppose that
+// the lease of c0 expires, and c1 takes and releases the lock. c0 then reenters, which takes a new
+// lease, and asks. The yes is true of the new lease only, and must not make the hold of c1 look
+// like a violation. After the split, the yes applies only to the part of h after the reentry.
 func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	k := lastRetake(p, h, min(h.Confirmed, h.To-1))
 	if k == nil || k.To <= max(h.From, p.UnavoidableExpiry(h)) {
@@ -136,7 +143,8 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 	before.To = k.To
 	after.From = k.To
 
-	// Only an answer from before the reentry confirms the first part.
+	// Recompute Confirmed for the first part, from the events before the reentry returned. An OpAsk
+	// event with a positive TTL means that the holder was told that its lease was valid.
 	before.Confirmed = 0
 	for i := h.Began; i < k.Ended; i++ {
 		if e := &p.Index.Events[i]; e.Op == history.OpAsk && e.Grant == h.Grant.ID && e.TTL > 0 {
@@ -148,16 +156,16 @@ func splitAtReentry(p *timeline.Pass, h *index.Hold) []*index.Hold {
 }
 
 // lastRetake returns the last reentry of h that may have taken a new lease from the server, or nil
-// if there is none. It considers only the reentries that had succeeded by the given time. A reentry
-// cannot have replaced the lease if it sent no request, or if it asked only for a read lock inside
-// a write lock.
+// if there is none. It considers only the reentries that had succeeded by the given time.
 func lastRetake(p *timeline.Pass, h *index.Hold, by time.Duration) *index.Call {
 	for _, k := range slices.Backward(h.Grant.CallsOf(history.OpReenter)) {
 		if !k.Succeeded() || k.To > by {
 			continue
 		}
+		// A reentry that sent no request cannot have taken a lease.
 		last := p.LastRequest(h.Client, k.To)
 		local := last.Op == history.OpRequest && last.Time() < k.From
+		// A reentry that asks for a read lock inside a write lock does not replace the write lease.
 		weaker := k.Mode == history.Shared && h.Mode != history.Shared
 		if !local && !weaker {
 			return k
@@ -179,8 +187,9 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 		return timeline.OwnEnd
 	}
 	return func(h *index.Hold) time.Duration {
-		// A unit of work is recorded late, so the hold of a replica may have ended before h.To. The
-		// delay is at most WorkSlack, plus any time in which the host stalled meanwhile.
+		// The hold of a replica ends with its last unit of work, and h.To is the time recorded for that
+		// unit. But the replica's output has to be written and read first, so the unit really began
+		// earlier. The delay is at most WorkSlack, plus any time in which the host stalled meanwhile.
 		end := h.To - limits.WorkSlack
 		for _, s := range slices.Backward(p.Stalls) {
 			if s.From < h.To && s.To > end {
@@ -191,8 +200,9 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	}
 }
 
-// ExcusingModel returns the model against which holds are checked with their excuses. The model
-// lets the threads of one client hold the lock together, if the lock has declared that they may.
+// ExcusingModel returns a model of a correct lock. Together with ExcusedEnd, it is used to find the
+// overlaps that have no excuse. The model lets the threads of one client hold the lock together, if
+// the lock has declared that they may.
 func ExcusingModel(p *timeline.Pass) model.Lock {
 	return model.Lock{Permits: p.Permits(), ThreadsShare: p.Contract.SharedByThreads}
 }
@@ -213,9 +223,10 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
 	}
-	// Without a deadline, the holder cannot know of an expiry, so an expiry is an excuse. But the
-	// excuse does not begin before h.Confirmed, when the lock last told the holder that its lease was
-	// valid.
+	// Without a deadline, the holder cannot know of an expiry, so an expiry is an excuse. But suppose
+	// that the holder asks after the expiry whether its lease is valid, and is told that it is. The
+	// lock has then misled the holder, so the excuse does not begin before the last such answer
+	// (h.Confirmed).
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
@@ -223,14 +234,16 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 // limitation. It is used when a fault delayed work that a replica had already begun.
 const lacksCancellation = "a way to cancel work that has already begun"
 
-// workUnderWay returns the excuse of a replica's hold h, or Never. A replica checks its lease and
-// then works, so a fault between those two steps makes the work late, however good the lock is.
-// The excuse begins with the first fault that can have done that.
+// workUnderWay returns the time from which a replica's hold h is excused, or Never. For example, c0
+// checks its lease, finds it valid, and is paused before it does its next unit of work. The lease
+// expires, and c1 takes over. When c0 runs again, it does that unit, however good the lock is. The
+// excuse begins with the first pause, stall or delayed message that can have made work late in this
+// way.
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
-	// A pause is an excuse only if the replica stops working soon afterwards. It must meet two
-	// limits:
+	// A pause is an excuse only if the replica stops working soon afterwards, because a running
+	// replica should notice that it has lost the lock. Its hold must end within both of these limits:
 	//   - one ttl from the end of the pause;
 	//   - ReplicaNotice from its first request after the pause, because the reply to that request can
 	//     tell the replica that it has lost the lock.
@@ -242,16 +255,19 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 	}
 
-	// A long stall of the host acts like a pause. But it is unknown when the replica ran again, so the
-	// limits above cannot be applied. Instead, the stall excuses at most the last ttl of the hold.
+	// A long stall of the host acts like a pause. But it is unknown when the replica ran again, so
+	// the limits above cannot be counted from that time. Instead, the stall excuses at most the last
+	// ttl of the hold. Work that is earlier than that has no excuse from the stall.
 	for _, stall := range p.LongStalls() {
 		if stall.Overlaps(h.Acquire.From, h.To) {
 			first = min(first, max(stall.From, h.To-p.TTL))
 		}
 	}
 
-	// A delayed message excuses only a single unit of work, because the replica keeps running and
-	// can check its lease before the next unit.
+	// A delayed message can make one unit of work late. For example, the reply that grants c0 the
+	// lock arrives after the lease has expired, and c0 starts to work. But c0 keeps running, and can
+	// check its lease before the next unit. So the delay excuses only a hold that consists of a
+	// single unit, and only if the delay came before that unit.
 	for _, f := range p.Faults {
 		delays := f.Impact() == faulttable.Delays && f.Target == h.Client
 		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
@@ -295,8 +311,9 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 // describeOverlap returns the symptom for holds that overlap, graded as a violation.
 func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
-	// The lock may have told an earlier holder during the overlap that its lease was still valid. Add
-	// that answer to the symptom's events, because it is why an expiry does not excuse the hold.
+	// A holder may have asked, after the overlap began, whether its lease was valid, and been told
+	// that it was. In a probe, add that answer to the symptom's events. It shows that the lock misled
+	// the holder, and so explains why an expiry does not excuse the hold.
 	for _, h := range overlap {
 		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At {
 			s.Events = append(s.Events, h.Confirmation)
@@ -306,9 +323,10 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 		return s
 	}
 
-	// Take the replica that began to work first for the stale holder. But swap the two if a fault
-	// hit the other replica just before its work. That replica may have had the lock first, and the
-	// fault may have delayed its work until its successor had begun.
+	// Decide which replica is the stale holder, and which is its successor. Normally the replica that
+	// began to work first is the stale holder. But suppose that c0 gets the lock and is paused before
+	// its first unit of work. c1 takes over and works, and only then does c0 work. So swap the two if
+	// a fault hit the second replica before its hold began.
 	stale, successor := overlap[0], overlap[1]
 	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
@@ -328,8 +346,8 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 // tokensRise checks that fencing tokens rise in the order of the holds. It does not apply to a
 // semaphore, whose holds have no order, or to an application, whose tokens are not visible.
 func tokensRise(p *timeline.Pass) {
-	// A probe checks tokens even if they are not promised, because an adapter that reports tokens
-	// offers them for fencing.
+	// A probe checks tokens even if the lock does not promise them. An adapter that reports tokens at
+	// all is taken to claim that they can be used for fencing.
 	fences := p.Promises.Tokens || p.IsProbe()
 	if !fences || p.Permits() > 1 || p.HasReplicas() {
 		return
@@ -351,8 +369,8 @@ func tokensRise(p *timeline.Pass) {
 			checkTokens(p, inEpoch, "")
 		}
 
-		// If the tokens rise within every epoch, a probe also compares them across epochs. Tokens that
-		// were reset between two epochs are only a limitation.
+		// If the tokens rise within every epoch, a probe also compares them across epochs. A failure
+		// there is only a limitation, because it takes a server fault to reset the tokens.
 		resets := len(l.Tampered) > 0 && p.IsProbe()
 		if resets && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
@@ -382,8 +400,9 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 		s.Lacks = lacks
 	}
 	if first.To > second.From {
-		// The holds overlap, so the first holder is stale. Fencing is meant to reject just such a
-		// holder, but cannot, because that holder's token is not lower.
+		// The holds overlap, so the first holder is stale. A resource that checks fencing tokens
+		// rejects a stale holder only if that holder has a lower token than its successor. Here the
+		// token is not lower, so the resource would accept the stale holder.
 		s.Kind = verdict.StaleToken
 		s.Note = "the stale holder's token is not lower"
 		p.Report(s, []int{first.Began, second.Began},
@@ -397,8 +416,9 @@ func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
 }
 
 // noStaleRenewal checks that a renewal fails if another client has taken the lock over before the
-// renewal began. A success would tell the former holder that it had had the lock all along. A
-// success is allowed if the client may have got the lock back; see mayHaveRegained.
+// renewal began. For example, the lease of c0 expires, c1 is granted the lock, and c0 then renews.
+// If the renewal succeeded, c0 would believe that it had held the lock all along. A success is
+// allowed only if c0 may have got the lock back; see mayHaveRegained.
 func noStaleRenewal(p *timeline.Pass) {
 	for _, g := range p.Index.Grants {
 		h := g.Holds[0]
@@ -430,14 +450,16 @@ func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
 
-// workArrivesInOrder checks applications whose units of work are requests to a server. The server
-// must not apply one replica's unit after a unit that another replica began later. A failure is
-// only a limitation, because a sender cannot take a request back. Only a server that checks
-// fencing tokens could reject the late request.
+// workArrivesInOrder checks applications whose units of work are requests to a server. It looks for
+// a request that was overtaken: c0 sends a request, c1 takes over and sends another, and the server
+// applies the request of c0 last. That is only a limitation, because c0 cannot take its request
+// back. Only a server that checks fencing tokens could reject the late request.
 func workArrivesInOrder(p *timeline.Pass) {
 	events := p.Index.Events
 	for i := range events {
 		e := &events[i]
+		// e.Delay is how long a unit of work took to be applied by the server. It is 0 for other
+		// events.
 		if e.Delay <= limits.WorkSlack { // e is not a unit of work, or was applied promptly
 			continue
 		}
