@@ -1,5 +1,6 @@
-// Package registry lists the workloads, so that package explore need not know any of them. Package
-// workload says how to add one.
+// Package registry lists the workloads that test a subject with probes. Package explore, which runs
+// the probes, looks a workload up here, and so need not import any workload itself. The comment of
+// package workload says how to add one.
 package registry
 
 import (
@@ -34,9 +35,9 @@ func ForSubject(subject subjects.Subject) workload.Workload {
 	panic("no workload takes the subject " + subject.Name)
 }
 
-// ForKind returns the Namer, which names failures, for runs of the given kind. If no workload has
-// that kind, the Namer gives default names. That can happen with a history that another tool has
-// recorded.
+// ForKind returns the Namer for runs of the given kind. A Namer is the part of a workload that gives
+// names to failures. A history that another tool has recorded may have a kind that no workload has.
+// ForKind then returns a Namer that gives default names.
 func ForKind(kind history.Kind) workload.Namer {
 	if w := find(kind); w != nil {
 		return w

@@ -9,9 +9,9 @@
 // # Replicas and their work
 //
 // A replica is one supervised copy of the application: whenever its process exits, a new process is
-// started. Each replica reaches the server through a proxy of its own, which logs the replica's
-// requests and injects the faults. With the backend "none" there is no server, and a replica's system
-// calls on a shared directory take the place of requests.
+// started. Each replica reaches the backend's server through a proxy of its own, which logs the
+// replica's requests and injects the faults. If the lock is kept in files (--backend none), there is
+// no server, and a replica's system calls on a shared directory take the place of requests.
 //
 // The application has no adapter, so it never says that it holds a lock. Instead, a replica counts as
 // holding the lock while it works. A unit of work is a line of output, or a request, that matches the
@@ -28,8 +28,8 @@
 //
 // Nothing is known about a new application, so its first run has no fault and only measures. For
 // example, it measures how long a replica needs to start, and how often the replica works. The
-// measurements are called the profile (history.Profile). Most of them are in the profile's field
-// Work. Every later probe carries the profile, and derives the lengths of its waits from it.
+// measurements are called the profile (history.Profile). Most of them are in its field
+// Profile.Work. Every later probe carries the profile, and derives the lengths of its waits from it.
 //
 // If a run shows that the user's command or flags are wrong, it ends with a set-up error. That error
 // wraps executor.ErrSetup and says what to change.
@@ -41,17 +41,18 @@
 //   - The reaction says what else happens while the fault lasts. With [Terminated], for example, the
 //     replica also gets SIGTERM.
 //
-// The code that starts the replicas and injects the fault is called the probe's script. Playing a
-// probe yields a result (executor.Result), which has the history, the requests and a status.
+// In this package, a probe's script is all the code that directs the replicas, from their start
+// until the end of the probe. Playing a probe yields a result (executor.Result), which has the
+// history, the requests and a status.
 //
-// A fault has an effect, such as a crash or a delayed reply. It begins either when the script injects
-// it, or at a later request that the fault's trigger selects. A trigger may be limited to a class of
-// requests, such as the lock's.
+// A fault has an effect, such as a crash or a delayed reply. Some faults begin as soon as the script
+// injects them. Others are aimed at a request, and begin only when the replica sends it. Such a fault
+// may consider only one class of requests (fault.Class), such as the lock's requests or the work.
 //
-// The three replicas have the roles of package script. Replica 0 is the victim, which the fault hits.
-// Replica 1 is the contender, which competes with the victim for the lock. Replica 2 is the observer,
-// which only some probes start. A workload may instead choose any replica as the victim during the
-// probe.
+// The three replicas are clients 0, 1 and 2 in the history. Replica 0 (script.Victim) is normally the
+// one that the fault hits, although a workload may choose another during the probe. Replica 1
+// (script.Contender) competes with it for the lock. Replica 2 (script.Observer) runs the application
+// like the others, but only some probes start it.
 //
 // # Files
 //

@@ -1,9 +1,12 @@
 package replica
 
-// This file tells a command where its server is. A replica, the set-up command and the load learn the
-// server's address in two ways: from placeholders in their command lines, such as {url} and {port},
-// and from environment variables, such as REDIS_URL. Only a few variables are inherited from this
-// process, so that an application does not reach one of the user's own servers by accident.
+// This file tells a command where its server is. A replica, the set-up command and the load learn
+// the server's address in two ways: from placeholders in their command lines, such as {url} and
+// {port}, and from environment variables, such as REDIS_URL. Only a few variables are inherited from
+// this process, so that an application does not reach one of the user's own servers by accident.
+//
+// The placeholder {free-port} has no fixed value. Each occurrence becomes an unused TCP port, so
+// that replicas which listen on a port do not collide.
 
 import (
 	"cmp"
@@ -49,8 +52,9 @@ type environment struct {
 	// The field "ports" has the ports that the method "expand" has chosen for {free-port}, in order.
 	// After a call of environment.command, it has only the ports of that call's command line.
 	ports []string
-	// variablePorts has one port for each {free-port} in the --env flags, followed by the port in
-	// the variable PORT.
+	// variablePorts has the ports that were chosen for {free-port} in the environment variables.
+	// Those for the user's --env flags come first. The last is the value of the variable PORT, which
+	// every command gets.
 	variablePorts []string
 }
 
@@ -64,9 +68,10 @@ type site struct {
 	dir      string         // the probe's temporary directory
 }
 
-// ForAnyProbe generalizes a regular expression so that it can be stored in the profile and used by
-// other probes. Each probe has its own values of {lock} and {namespace}. ForAnyProbe replaces this
-// probe's values by expressions that match the values of any probe.
+// ForAnyProbe rewrites a regular expression that was derived from this probe's requests, so that it
+// matches the requests of later probes too. The rewriting is needed because each probe has its own
+// values of the placeholders {lock} and {namespace}. For example, "SET lock-123456789" becomes
+// `SET lock-\d+`.
 func (g *Group) ForAnyProbe(pattern string) string {
 	return strings.NewReplacer(g.lock, `lock-\d+`, g.direct.Namespace, `lockproof-\w+`).Replace(pattern)
 }
@@ -118,9 +123,9 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 			e.variables = append(e.variables, variable+"="+s.proxied(os.Getenv(variable), addresses))
 		}
 	}
-	// Save the ports that were chosen for the variables. e.ports[0] is the port in PORT. Move it to
-	// the end, so that the file port-1 has the first {free-port} that the user wrote, if there is one
-	// (see writePorts).
+	// Save the ports that e.expand has chosen above. The first is that of the variable PORT, because
+	// ownVariables were expanded first. Move it to the end, because writePorts numbers the ports in
+	// order, and the numbers should begin with the ports that the user asked for.
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
 
 	// Create the directories and files that the variables refer to.
@@ -134,16 +139,18 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 }
 
 // ownVariables are set for every command, whatever the backend. They give each replica a name and a
-// port of its own, and ask for plain output. NO_PROXY is set because --env or a .env file may name an
-// HTTP proxy. Requests for the server must bypass that HTTP proxy.
+// port of its own, and ask for plain output.
+//
+// NO_PROXY is set because the user's --env flags or a .env file may set HTTP_PROXY. An HTTP client
+// would then send its requests there, and not to the local address that it was given.
 var ownVariables = []string{
 	"HOSTNAME={name}", "POD_NAME={name}", "PORT={free-port}", "TERM=dumb", "NO_COLOR=1", "PAGER=cat",
 	"NO_PROXY=127.0.0.1,localhost", "no_proxy=127.0.0.1,localhost",
 }
 
-// proxied returns text with the direct address of each server replaced, normally by the address of
-// its proxy: s.direct.Addresses[i] becomes addresses[i]. The hosts localhost and 127.0.0.1 count as
-// the same.
+// proxied returns text with each s.direct.Addresses[i] replaced by addresses[i]. For a replica, that
+// replaces the address of each server by the address of its proxy. The hosts localhost and 127.0.0.1
+// count as the same.
 func (s *site) proxied(text string, addresses []string) string {
 	for i, server := range s.direct.Addresses {
 		spellings := regexp.QuoteMeta(server)
@@ -162,9 +169,9 @@ func (s *site) proxied(text string, addresses []string) string {
 // of its own thus reaches the server through its proxy.
 func (s *site) proxiedVariables(addresses []string) (variables []string) {
 	for _, variable := range os.Environ() {
-		// Test whether the variable contains a server's address, by deleting the addresses and looking
-		// for a change. A test with the new addresses would fail for the load, which has no proxy: its
-		// new addresses equal the old ones.
+		// To find out whether the variable contains a server's address, replace each such address by
+		// "" and see whether the variable changes. Replacing by the parameter "addresses" would not
+		// always show a change: the load has no proxy, so it is given the servers' own addresses.
 		if s.proxied(variable, make([]string, len(addresses))) != variable {
 			variables = append(variables, s.proxied(variable, addresses))
 		}
@@ -187,9 +194,10 @@ func (e *environment) expand(text string) string {
 	})
 }
 
-// command returns the words of a command with their placeholders replaced, and the environment
-// variables with which to start the command. Every call chooses new ports for the words, but the
-// ports in the variables stay the same.
+// The method "command" returns the words of a command line with their placeholders replaced, and the
+// environment variables with which to start the command. Every call chooses a new port for each
+// {free-port} in the words. The ports in the variables stay the same, because newEnvironment has
+// chosen them once.
 func (e *environment) command(words ...string) (command, variables []string) {
 	variables = e.variables
 	e.ports = nil

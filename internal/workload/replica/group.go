@@ -38,23 +38,26 @@ type Group struct {
 	// probe is the probe that is being played. The application's first run fills in its Profile;
 	// see Measures.
 	probe script.Probe
-	// lease is the length of the application's lease, or a substitute if the length is unknown; see
-	// Params. Many waits of a script are derived from it.
+	// lease is the length of the application's lease. If that is unknown, it is a substitute that the
+	// workload has chosen; see the function Params. Many waits of a script are derived from it.
 	lease time.Duration
 	// replicas has the replicas by their client numbers, such as script.Victim.
 	replicas []*Replica
 	// The function "started" tells the Limiter that the replicas have started; see DoneStarting.
 	started func()
-	// command is a process of the set-up command or of the load, or nil. If the probe ends with a
-	// set-up error, the error's message includes the last output of this process.
+	// The field "command" is the process of the set-up command while that runs, and later a process
+	// of the load. It is nil if there is neither. If the probe ends with a set-up error, the error's
+	// message includes the last output of this process.
 	command atomic.Pointer[live.Process]
-	// scanned is the ID of the last request that the method scan has read from the proxies' log.
+	// The replicas' proxies write all requests to one log, which the method "scan" reads in order.
+	// The field "scanned" is the ID of the last request that it has read.
 	scanned wire.ID
-	// awaited has the requests that have been read but not yet recorded. Either their outcome is
-	// still unknown, or the workload has asked to see them again later (see Hooks.Request).
+	// The field "awaited" has the requests that have been read from that log, but are not yet
+	// recorded in the history. Either their outcome is still unknown, or the workload has asked to
+	// see them again later (see Hooks.Request).
 	awaited []wire.ID
-	// fired reports whether the probe's fault has begun. A fault at a request begins only when the
-	// replica sends that request, which may be never.
+	// The field "fired" reports whether the probe's fault has begun. A fault that is aimed at a
+	// request begins only when the replica sends that request, which may be never.
 	fired atomic.Bool
 	// stopped is the reason why the script has stopped early, or nil.
 	stopped error
@@ -103,8 +106,8 @@ func (g *Group) DoneStarting() { g.started() }
 // Fired reports whether the probe's fault has begun; see Arm.
 func (g *Group) Fired() bool { return g.fired.Load() }
 
-// SetFired overrides what Fired reports. For example, a script that arms its fault several times
-// sets false before each attempt.
+// SetFired overrides what Fired reports. For example, a script that calls Arm several times calls
+// SetFired(false) before each call, so that Fired does not report an earlier fault.
 func (g *Group) SetFired(fired bool) { g.fired.Store(fired) }
 
 // Stopped returns the reason why the script has stopped early, or nil.
@@ -170,9 +173,10 @@ func (g *Group) scan() {
 	})
 }
 
-// AttemptsWork reports whether a replica has sent a request that is meant as work, but is not
-// recorded as work yet. Usually such a request is still waiting for its reply. AttemptsWork knows
-// only the requests that the last call of Until or Wait has read from the proxies' log.
+// AttemptsWork reports whether any replica has sent a request that is meant as work (see
+// Classifier.Attempts), and that is not yet recorded, for example because it has no reply yet.
+// AttemptsWork knows only the requests that have been read from the proxies' log so far. Until and
+// Wait read that log.
 func (g *Group) AttemptsWork() bool {
 	return slices.ContainsFunc(g.awaited, func(id wire.ID) bool {
 		return g.hooks.Classifier.Attempts(g.d.World().Requests().Get(id))
@@ -188,8 +192,8 @@ func (g *Group) Progressed(replicas ...*Replica) func() bool {
 	}
 }
 
-// WorkLimit returns how soon the checker expects some replica to work, once no fault prevents that
-// any more.
+// WorkLimit returns the longest time for which the checker lets all replicas go without work. The
+// time counts from when no fault keeps the replicas from working any more.
 func (g *Group) WorkLimit() time.Duration { return limits.WorkLimit(g.probe.Profile, g.lease) }
 
 const (
@@ -245,9 +249,9 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 // has connected or exited, and the function "ready" returns true. It waits no longer than
 // StartLimit.
 //
-// The requests are held back by a fault. That fault is injected directly into the world, so that it
-// does not appear in the history. Otherwise the checker would take it as an excuse for the
-// replicas' failures.
+// The requests are held back by a fault, which must not appear in the history. The checker would
+// take it as an excuse, and might not report a failure that follows. So StartHeld does not use
+// g.Inject, which records a fault, but injects the fault directly into the executor's world.
 func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	for _, r := range replicas {
 		if g.d.HasServer() || g.d.TracesFiles() {
@@ -260,15 +264,17 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 		}
 		r.Start()
 	}
-	// If the lock is in files, a replica's first system call on a shared file counts as connecting.
-	// An application need not make such a call, so stop expecting one when this timer runs out.
+	// If the lock is kept in files, there is no proxy to connect to. So wait instead for each
+	// replica's first system call on a file in the shared directory. Such a call may never come, so
+	// wait for it only until this timer runs out. firstCall returns the time that is left.
 	firstCall := g.d.Timer(timing.Start(g.probe.Profile.Work.Startup.D(), g.lease))
 	// A replica is missing until it has connected or has exited.
 	missing := func(r *Replica) bool {
 		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
 		return (noCall || r.Unconnected()) && r.Status().Exits == 0
 	}
-	// Poll, because a new connection does not wake up g.Until.
+	// Poll, and do not use g.Until. That method tests its condition again when a request is sent or a
+	// replica records an event, so it would not notice a replica that has merely connected.
 	for left := g.d.Timer(g.StartLimit()); left() > 0 && g.d.Sleep(20*time.Millisecond); {
 		g.scan()
 		if ready() && !slices.ContainsFunc(replicas, missing) {
@@ -310,8 +316,8 @@ func (g *Group) Restart(r *Replica) {
 	}
 }
 
-// Arm injects f, which is the probe's fault or is derived from it, and returns a function that ends
-// the fault. Fired reports true once the fault has begun. A fault at a request begins only when that
+// Arm is like Inject, but also makes Fired report true once f has begun. A script uses it for the
+// fault that the probe is meant to test. A fault that is aimed at a request begins only when that
 // request is sent, which may be after Arm has returned.
 func (g *Group) Arm(f fault.Fault) (end func()) {
 	return g.Inject(f, func() {
@@ -324,7 +330,8 @@ func (g *Group) Arm(f fault.Fault) (end func()) {
 // so that repetitions of a probe inject their fault at different moments. With the seed 0 it does not
 // wait.
 func (g *Group) WaitBySeed(period time.Duration) {
-	// The multiples of the golden ratio, modulo 1, are spread evenly, however many seeds are used.
+	// The fraction is seed*goldenRatio, modulo 1. The seeds 1, 2, 3 and 4 give about 0.62, 0.24, 0.85
+	// and 0.47. With this factor, consecutive seeds cover the period evenly.
 	const goldenRatio = 0.618
 	g.Wait(time.Duration(float64(g.scenario.Seed)*goldenRatio*float64(period)) % period)
 }

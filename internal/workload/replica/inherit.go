@@ -25,10 +25,13 @@ var inherited = []string{
 	"GOROOT", "GOMODCACHE", "GOFLAGS", "GOWORK", "GOTOOLCHAIN", "GOPROXY", "GOPRIVATE", "CGO_ENABLED",
 }
 
-// toolDirs returns the default directories in which tools such as pyenv, nvm and Go keep their
-// interpreters, packages and caches, given the user's real home directory. Each key is the variable
-// that tells a tool where the directory is. Commands run with an empty HOME, so without these
-// variables the tools would find nothing. An empty value means that the variable gets no default.
+// toolDirs returns the directories in which tools such as pyenv, nvm and Go keep their interpreters,
+// packages and caches by default. The parameter "home" is the user's real home directory. Each key
+// of the result is the environment variable that tells a tool where such a directory is. The value
+// is "" if the variable should get no default.
+//
+// A command needs these variables because its HOME is an empty directory, in which the tools would
+// find nothing.
 func toolDirs(home string) map[string]string {
 	in := filepath.Join
 	// UserCacheDir and UserConfigDir fail if there is no home directory. Their errors can be
@@ -100,8 +103,8 @@ func inheritedVariables() (variables []string) {
 			variables = append(variables, variable)
 		}
 	}
-	// For each directory of a tool, pass on the variable of this process if it is set, and
-	// otherwise the default.
+	// Add the variables that tell tools where their files are. Use the value that this process has,
+	// or else the default from toolDirs.
 	home, err := os.UserHomeDir()
 	for name, dir := range toolDirs(home) {
 		if value, ok := os.LookupEnv(name); ok {

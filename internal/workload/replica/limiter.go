@@ -42,9 +42,10 @@ const maxMemory = 6 << 30
 func (l *Limiter) Workers(s scenario.Scenario) int {
 	// Many probes can share a CPU, because a probe spends most of its time waiting.
 	const perCPU = 16
-	// If the user names a server by its address, all probes share that server. The replicas of
-	// different probes would then compete for the same lock or tasks. The user can prevent that with
-	// the placeholder {lock} in the command, which becomes a different name in each probe.
+	// If the backend is an address, such as tcp://db:5432, Lockproof starts no server, and all probes
+	// use the one at that address. Replicas of different probes would then compete for the same lock
+	// or tasks, so run one probe at a time. That is unnecessary if the command has the placeholder
+	// {lock}, because it becomes a different name in each probe.
 	collide := strings.HasPrefix(s.Backend, backend.TCPPrefix) &&
 		!strings.Contains(strings.Join(s.Application.Command, " "), "{lock}")
 	if collide || l.memory.Load() == 0 {
@@ -53,14 +54,14 @@ func (l *Limiter) Workers(s scenario.Scenario) int {
 	return int(max(1, min(uint64(perCPU*runtime.GOMAXPROCS(0)), maxMemory/l.memory.Load())))
 }
 
-// admit waits until another probe may start, or until ctx ends. The probe should call started once
-// its replicas are running, and must call done when it ends.
+// admit waits until another probe may start, or until ctx ends. It returns two functions. The probe
+// should call started() once its replicas are running, and must call done() when it ends.
 func (l *Limiter) admit(ctx context.Context) (started, done func()) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
 	few := 2 * int32(runtime.GOMAXPROCS(0))
-	// Wait for a busy host only if at least two probes for each CPU are running already. Otherwise an
-	// unrelated process that keeps the host busy would block all probes.
+	// A busy host delays a new probe only if at least two probes for each CPU are running already.
+	// Otherwise an unrelated process that keeps the host busy could keep all probes from starting.
 	crowded := func() bool { return l.running.Load() >= few && l.Busy != nil && l.Busy() }
 	// However idle the host is, at most two probes for each CPU may be starting at once.
 	for ctx.Err() == nil && (l.starting.Load() >= few || crowded()) {

@@ -1,6 +1,9 @@
 package replica
 
 // This file runs the load: the user's --load command, which gives the replicas something to do.
+//
+// A workload can make the load wait (see Hooks.LoadMustWait), for example because the replicas are
+// far behind with their tasks.
 
 import (
 	"context"
@@ -21,14 +24,15 @@ func (g *Group) runLoad(ctx context.Context, env *environment) {
 	}
 }
 
-// throttle waits until the command p exits. Meanwhile it suspends p whenever the load must wait,
-// and resumes p afterwards. The command is suspended rather than killed because it may number its
-// tasks with a counter, and would repeat IDs after a restart.
+// throttle waits until the command p exits. Meanwhile it suspends p whenever g.loadMustWait returns
+// true, and resumes p afterwards. It does not kill p and start it again, because a load may number
+// its tasks with a counter. A new process would then submit the same IDs again.
 func (g *Group) throttle(p *live.Process) {
 	// pollInterval is the time between two tests of whether the load must wait.
 	const pollInterval = 50 * time.Millisecond
-	// Do not suspend the command in its first second. A short command can simply finish, because
-	// runLoad does not start it again while the load must wait.
+	// Do not suspend the command in its first second, so that a short command runs to its end. Such a
+	// command is held back between its runs instead: runLoad does not start it again while the load
+	// must wait.
 	for delay := time.Second; ; delay = pollInterval {
 		select {
 		case <-p.Done():

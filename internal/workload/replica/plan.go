@@ -1,8 +1,8 @@
 package replica
 
 // This file has the measuring and planning that the workloads for applications share. An application
-// is measured by two runs, one without a fault and one with a crash. All probes are then planned at
-// once.
+// is measured first by a run without a fault, and then by a run in which a replica crashes. After
+// that, the whole list of probes is planned, and then run.
 
 import (
 	"context"
@@ -29,12 +29,13 @@ import (
 // A PlayFunc plays the probe of a scenario, for one application.
 type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 
-// A CrashFunc plays a probe in which a replica crashes while it works, and returns the checked
-// result. It stores in the profile m how long the other replicas needed to take over the work. s is
-// the scenario without a probe.
+// A CrashFunc plays a probe in which a replica crashes while it works, and returns the result with
+// the checker's verdict. It stores in the profile m how long the other replicas needed to take over
+// the work. The function sets s.Probe itself.
 //
-// If nobody takes over, a CrashFunc may try again, and give the replicas more time to become ready
-// before the crash. It must not do so if the argument "strict" is true.
+// If no replica takes over, the others may not have been ready yet when the crash came. So a
+// CrashFunc may try again with a later crash. It must not do so if the parameter "strict" is true,
+// which means that the user gave --strict.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
@@ -50,24 +51,27 @@ func Measure(
 		return nil, nil, err
 	}
 	workload.Judge(ctx, calm)
-	// After a violation without a fault, a crash would show nothing new, so stop here. A replica
-	// that has merely exited with an error is an exception: the other replicas can still be tested.
+	// If the replicas violate a property even without a fault, a crash would show nothing new, so
+	// stop here. But go on if the only violation is that a replica has exited with an error
+	// (verdict.ReplicaFails), because the other replicas can still be tested.
 	grave := func(s verdict.Symptom) bool { return s.Violates() && s.Kind != verdict.ReplicaFails }
 	if slices.ContainsFunc(calm.Verdict.Symptoms, grave) {
 		return calm, nil, nil
 	}
 	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile, strict)
-	// If the run without a fault had a violation, the same problem has probably made measureCrash
-	// fail. Drop the error in that case, so that the violation is reported.
+	// The run without a fault may have had the one violation that the test above lets pass: a replica
+	// has exited with an error. If measureCrash fails too, the cause is probably the same. So drop
+	// its error, which would end the exploration before the violation is reported.
 	if err != nil && (calm.Outcome.Status != executor.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
 	return calm, crash, nil
 }
 
-// PlayCrash plays and checks the probe of s, and returns the last run. It repeats the probe if the
-// server does not start, or if hit(r) is false, which means that the crash came at the wrong moment.
-// It makes at most workload.Attempts runs.
+// PlayCrash plays and checks s.Probe, a probe with a crash, and returns the last run. The function
+// "hit" reports whether the crash in a run came at the intended moment, such as while the victim was
+// the leader. PlayCrash repeats the probe if hit(r) is false, or if the server does not start. It
+// makes at most workload.Attempts runs.
 func PlayCrash(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, hit func(*executor.Result) bool,
 ) (r *executor.Result, err error) {
@@ -86,16 +90,17 @@ func PlayCrash(
 	return r, err
 }
 
-// A Planner has what the explorations of all applications do alike. A workload calls
-// MeasureApplication, and then Run.
+// A Planner measures an application, plans its probes and runs them. It does the part of an
+// exploration that is the same for all applications. A workload calls MeasureApplication, and then
+// Run.
 type Planner struct {
 	*workload.Exploration
 	// Calm is the run without a fault.
 	Calm *executor.Result
 	// Crashes are all runs of the measurement that had a crash, in order.
 	Crashes []*executor.Result
-	// crash is the run in which the takeover was measured. It is nil if the replicas fail even without
-	// a fault.
+	// The field "crash" is the run in which the time of a takeover was measured. It may be nil if the
+	// run without a fault had a violation; see Measure.
 	crash *executor.Result
 }
 
@@ -122,7 +127,8 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 // The argument "lease" is the ttl with which the probes are checked. It serves only to estimate how
 // long the probes will take.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
-	// Deferred, because an exploration that ends early may still get a summary with notes.
+	// noteFailsIfHeld looks at the probes that have run, so call it last. Call it after an error too,
+	// because the user may still get a summary of those probes.
 	defer e.noteFailsIfHeld()
 	if e.crash == nil {
 		// The replicas have failed even without a fault, so report only that run.
@@ -138,9 +144,9 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 		return err
 	}
 	e.adoptViolations()
-	// Estimate the duration. The length of one probe is derived from that of the run with the crash.
-	// The probes are assumed to run in waves, in which each worker runs one probe. One more wave is
-	// added for the runs that confirm the findings.
+	// Tell the user how long the probes will take. Estimate the length of one probe from that of the
+	// run with the crash. Assume that the probes run in waves, in which each worker runs one probe.
+	// Add one more wave, because probes that fail are run again to confirm the failure.
 	each := timing.ApplicationProbe(e.crash.Counters.Wall, limits.WorkLimit(e.Profile, lease))
 	probes := len(e.Selected())
 	workers := e.Workers(executor.Fresh)
@@ -151,9 +157,10 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	return e.RunAll(ctx)
 }
 
-// noteFailsIfHeld warns the user if any probe assumed that a replica exits with an error when the
-// lock is held (Work.FailsIfHeld). Under that assumption, the checker excuses a replica that fails
-// before it has worked. The note is added even if no replica was excused.
+// noteFailsIfHeld adds a note for the user if any probe ran with history.Work.FailsIfHeld set. That
+// field says that the application exits with an error, instead of waiting, when another replica has
+// the lock. The checker then does not report a process that fails before it has worked, so a real
+// failure at start-up would go unnoticed. The note is added even if no process has failed.
 func (e *Planner) noteFailsIfHeld() {
 	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.Plan(), assumed) {
@@ -162,8 +169,10 @@ func (e *Planner) noteFailsIfHeld() {
 	}
 }
 
-// adoptViolations makes sure that a violation which was seen while measuring is reported. It adopts
-// each run with a violation: the run then counts as if it had been a planned run of its probe.
+// adoptViolations makes sure that a violation which was seen while measuring is reported, even if no
+// later run shows it again. Only the runs of planned probes are reported. So a run with such a
+// violation is passed to e.Adopt, which adds the run's probe to the plan, and treats the run as if it
+// had been planned.
 func (e *Planner) adoptViolations() {
 	for _, r := range e.Crashes {
 		// A missing takeover (verdict.Stuck) counts only in the last run with a crash. In an earlier
@@ -190,8 +199,10 @@ func (e *Planner) AddSupported(probes []script.Probe) {
 	for _, p := range probes {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
-			// The backend cannot inject the fault. If the user has selected probes (e.Only), this case
-			// is skipped, so that a selection can still find the probe.
+			// The backend cannot inject the fault, so leave the probe out. If the user has selected
+			// probes by name (e.Only), do not leave it out here. The user may have named this very
+			// probe, and would be told that no such probe exists. If it is played, it is then found to
+			// be unsupported.
 			e.Unsupported[p.FaultName()] = err.Error()
 		case faulttable.Describe(p.Fault.Effect).Answers && !parsed, faulttable.Describe(p.Fault.Effect).NeedsProtocol && !conflicts:
 			e.Unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"

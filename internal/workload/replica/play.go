@@ -42,10 +42,11 @@ type Hooks struct {
 	// succeeded, and the load runs until Script returns.
 	Script func()
 
-	// Line is called for each line that a process of r prints, on a goroutine of that process. It
-	// returns the op with which to record the line, history.OpWork or history.OpOutput. If the hook
-	// has itself recorded what the line means, it returns false, and the line is not recorded
-	// again.
+	// Line is called for each line that a process of r prints, on the goroutine that reads the output
+	// of that process. It returns history.OpWork if the line is a unit of work, and history.OpOutput
+	// if it is not. The line is then added to the history as an event of that type. If the hook has
+	// added an event for the line itself, it returns false for "record", and no further event is
+	// added.
 	Line func(r *Replica, line string) (op history.Op, record bool)
 	// Request records in the history what a request means. The hook is called on the script's
 	// goroutine for each request whose outcome is known, except those that only maintain a
@@ -60,8 +61,9 @@ type Hooks struct {
 	// LoadMustWait is optional. It is polled, and the load is suspended while it returns true.
 	LoadMustWait func() bool
 
-	// Complete is optional. It is called after the script, while the result still has all requests.
-	// It may change the history and the probe's profile. If it returns an error, so does Play.
+	// Complete is optional. It is called with the probe's result after the script has ended. At that
+	// point the result has all logged requests; Play later drops most that are not the lock's.
+	// Complete may change the history and the probe's profile. If it returns an error, so does Play.
 	Complete func(*executor.Result) error
 	// Assess looks for reasons, known only to the workload, why the probe did not test what it was
 	// meant to. It records any such reason in the result's status or history. Assess is not called
@@ -103,9 +105,10 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 			return err
 		},
 	})
-	// A probe with a wrong clock runs the application under libfaketime. The same command has worked
-	// without libfaketime in the first run. So a set-up error here means that this probe is
-	// unsupported, not that the user erred.
+	// To give a replica a wrong clock, its process is started with the library libfaketime preloaded,
+	// and some applications do not run that way. The failure looks like a set-up error. But the
+	// user's command cannot be to blame, because it has worked in the first run, without libfaketime.
+	// So report that the probe is unsupported.
 	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under libfaketime")
 	}
@@ -135,9 +138,9 @@ func NewGroup(app *subjects.Application, s scenario.Scenario, params func(scenar
 	return g, nil
 }
 
-// boot creates the replica for the machine m, without starting the application. The world calls boot
-// once for each machine, in the order of their client numbers, so g.replicas is indexed by client
-// number.
+// boot creates a replica, without starting the application. The parameter m is what the executor
+// provides to one client, such as a proxy and a way to start processes. The executor calls boot once
+// for each client, in the order of their numbers, so g.replicas is indexed by client number.
 func (g *Group) boot(m world.Machine) (_ world.Client, err error) {
 	r := &Replica{
 		journal: &g.journal,
@@ -192,8 +195,10 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 		return err
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	// A set-up error shows the output of the process in g.command. If an earlier process is there,
-	// keep that process until p has exited, because p may not have printed its own error before.
+	// A set-up error shows the last output of the process in g.command. The load is run again and
+	// again, so an earlier process may be there. Replace it only once p has exited. For example, if
+	// the load always fails, the earlier process has printed why, while p may have printed nothing
+	// yet.
 	g.command.CompareAndSwap(nil, p)
 	g.throttle(p)
 	g.command.Store(p)
@@ -218,8 +223,9 @@ func (g *Group) record() (*executor.Result, error) {
 	c := g.hooks.Classifier
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
-	// Use the workload's parameters for the checker instead of the executor's. Keep only the end
-	// and the stalls, which the executor has observed in this run.
+	// The executor has filled in r.Params, the parameters for the checker. Replace them by the
+	// workload's. Keep only the time at which the run ended and the stalls, because those were
+	// observed during the run.
 	p := g.paramsOf(r.Scenario)
 	p.End = r.Params.End
 	p.Stalls = r.Params.Stalls
@@ -244,13 +250,14 @@ func (g *Group) record() (*executor.Result, error) {
 	return r, nil
 }
 
-// Params returns the parameters with which the history of the probe s.Probe is checked, except for
-// those that only the run itself can give, such as its end and its stalls. Each workload wraps this
-// function, and passes its own kind of run.
+// Params returns the parameters with which the history of the probe s.Probe is checked. It leaves
+// out those that are known only after the run, such as the time of its end and its stalls. A
+// workload calls Params with its own kind of run, in the function that it passes to NewGroup.
 //
-// The result's TTL is the ttl that the application's requests state, or else the one that the user
-// declared with --ttl. If neither is known, the contract declares no lease. The argument "ttl" is
-// then used instead, but only to scale the probe's waits and time limits.
+// The result's TTL is the ttl that the application's requests state, as in "SET lock id PX 5000".
+// Failing that, it is the one that the user declared with --ttl. If neither is known, the result's
+// Contract says that the lock has no lease. TTL is then the parameter "ttl", because a probe still
+// needs some duration from which to derive its waits and time limits.
 func Params(kind history.Kind, s scenario.Scenario, ttl history.Duration) history.Params {
 	m := s.Probe.Profile
 	contract := history.Contract{}

@@ -28,8 +28,9 @@ const (
 // the steps in which a fault hits a replica.
 const Server = "server"
 
-// Terminated is the reaction in which the victim gets SIGTERM while the fault blocks it. A supervisor
-// would send that signal to a hung process. The fault then ends, so that the victim can shut down.
+// Terminated is the reaction in which the victim gets SIGTERM while the fault keeps it from going
+// on, for example while it is paused. A supervisor such as systemd sends that signal to a process
+// that seems to hang. The fault then ends, so that the victim can shut down.
 const Terminated script.Reaction = "terminate"
 
 // Amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
@@ -48,14 +49,18 @@ func Amount(info faulttable.Info, lease time.Duration) int64 {
 		return int64(timing.LeaderClockShift(lease))
 	}
 	// The only effect left is a clock offset, which is undone when the fault ends. Set the clock
-	// behind, because a clock that was ahead would jump back at that moment. An application that
-	// schedules its work by the clock would then sleep for longer than the probe lasts.
+	// behind, so that it jumps forward at that moment. A clock that was ahead would jump back. An
+	// application that had scheduled its next work by the wrong clock would then wait until the clock
+	// reached that time again, which is long after the end of the probe.
 	return -int64(timing.LeaderClockShift(lease))
 }
 
 // BreaksConnections reports whether f breaks the connections of replicas that keep running. Examples
-// are a disconnect, and a restart or failover of the server. Even a short fault of this kind can do
-// harm. So it gets two probes: a short one, and a long one with the reaction script.Long.
+// are a disconnect, and a restart or failover of the server.
+//
+// The workloads plan two probes for such a fault. In one, the fault is brief, which tests what a
+// replica does about the broken connection alone. In the other, which has the reaction script.Long,
+// the replica also cannot reconnect for a long time.
 func BreaksConnections(f fault.Fault) bool {
 	return faultinfo.Span(f) == faulttable.Recovering && faultinfo.Impact(f) != faulttable.Kills
 }

@@ -56,8 +56,9 @@ type State struct {
 	Started time.Duration
 	// Asked is when the replica last sent one of the lock's requests.
 	Asked time.Duration
-	// Progress is when the replica last did a unit of work or began a task. A job that has nothing
-	// left to do also makes progress by exiting successfully; see worklog.Progress.
+	// Progress is when the replica last did a unit of work or began a task. Some jobs, such as a
+	// migration, do their work only once, and later processes find nothing to do. The successful exit
+	// of such a process counts as progress too; see worklog.Progress.
 	Progress time.Duration
 }
 
@@ -73,8 +74,9 @@ type Replica struct {
 	env     *environment  // the values of the placeholders, and the application's variables
 	delay   time.Duration // the time from the exit of a process to the start of the next process
 
-	// The mutex "starting" is held while a process starts, so that a crash cannot miss the new
-	// process.
+	// The mutex "starting" is held while a process starts, and Crash waits for it. Otherwise a crash
+	// fault could come when a start is under way but there is no process to kill yet, and the new
+	// process would survive the fault.
 	starting sync.Mutex
 	// wanted reports whether the application should run. Clearing it prevents the next start, but
 	// does not end the current process.
@@ -93,8 +95,9 @@ const (
 	// RestartDelay is the time from the exit of a service to its next start.
 	RestartDelay = time.Second
 	// repeatDelay is the time from the exit of a job, or of the load, to its next start. It is short
-	// because a job that finds the lock held may exit at once. That job must try again while the
-	// holder is still working, or a lock that expires during the work would go unnoticed.
+	// because a job may try the lock only once, and exit if the lock is held. For example, c0 works,
+	// and c1 is refused and exits. Then c0's lease expires, although c0 is still working. That bug
+	// shows only if c1 starts again and takes the lock before c0 has finished.
 	repeatDelay = 200 * time.Millisecond
 )
 
@@ -179,8 +182,8 @@ func (r *Replica) runOnce(ctx context.Context) error {
 // launch starts a process. If the application is no longer wanted, launch returns neither a process
 // nor an error.
 //
-// Each line that the process prints goes to hooks.Line, which says whether to record the line. If
-// so, and if the line is not blank, it is added to the history and to "said".
+// Each line that the process prints goes to hooks.Line. If the hook asks for the line to be
+// recorded, and the line is not blank, the line is added to the history and passed to said.add.
 func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
@@ -224,8 +227,9 @@ func (r *Replica) Note(e history.Event) {
 	defer r.mu.Unlock()
 	e.At = cmp.Or(e.At, int64(r.d.Now()))
 	e.Client = r.index
-	// workEvery is the least time between two recorded units of work. Closer units would tell the
-	// checker nothing, because the recorded time of a unit may be late by up to WorkSlack.
+	// workEvery is the least time between two recorded units of work. The time of a unit is accurate
+	// only to within limits.WorkSlack, because a line of output takes time to be written and read. So
+	// units that are much closer together than that would tell the checker nothing new.
 	const workEvery = limits.WorkSlack / 10
 	// maxText is how many bytes of an event's text are kept.
 	const maxText = 200
@@ -268,8 +272,9 @@ func (r *Replica) Note(e history.Event) {
 func (r *Replica) Status() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Without a server, the application may take its lock without any visible request. So count the
-	// start of a process as asking for the lock.
+	// Without a server, the application may take its lock in a way that leaves no request in the log.
+	// Asked would then stay 0, and a script that waits for the replica to ask for the lock would wait
+	// in vain. So count the start of a process as asking.
 	if !r.d.HasServer() {
 		r.state.Asked = max(r.state.Asked, r.state.Started)
 	}
@@ -280,11 +285,12 @@ func (r *Replica) Status() State {
 // not count a start as asking for the lock.
 func (r *Replica) StatusLocked() State { return r.state }
 
-// Runs reports whether the latest process of r is still running. After a fault that kills only the
-// main process, Runs returns true until the children of that process have exited too.
+// Runs reports whether the latest process of r is still running. The fault fault.KillMain kills that
+// process, but not its children. After that fault, Runs returns true until the children have exited
+// too.
 func (r *Replica) Runs() bool {
-	// If a process is being started, wait for that. The new process may already be working before the
-	// method launch has stored it in r.process.
+	// If the method "launch" is starting a process, wait until it has stored the process in
+	// r.process. Otherwise Runs could return false although the new process is already working.
 	r.starting.Lock()
 	defer r.starting.Unlock()
 	p := r.process.Load()

@@ -10,8 +10,9 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
-// secretsOf adds the secrets in the application's commands and variables to the Redactor of this
-// process, and returns that Redactor.
+// secretsOf returns a Redactor that masks the secrets in the application's commands and variables.
+// It adds them to the one Redactor that all code in this process shares (see redact.FromProcess),
+// and returns that.
 func secretsOf(a *subjects.Application) *redact.Redactor {
 	secrets := redact.FromProcess()
 	// Search each word of the command as a command line of its own, because a word may be a shell
@@ -39,8 +40,10 @@ func secretsOf(a *subjects.Application) *redact.Redactor {
 // withoutPlaceholders replaces each placeholder in text by redact.Mask, so that a placeholder such
 // as {password} is not itself taken for a secret.
 func withoutPlaceholders(text string) string {
-	// Remove a placeholder for a port together with its colon. In a URL, a word after the colon
-	// would be taken for a password.
+	// Remove a placeholder for a port together with its colon. Otherwise redis://db:{port}/0 would
+	// become redis://db:xxxxx/0. The Redactor assumes that a URL whose port is not a number is a
+	// mistyped redis://user:password@host, and so would take all that follows the colon for a
+	// password.
 	text = strings.NewReplacer(":{port}", "", ":{free-port}", "").Replace(text)
 	return placeholder.ReplaceAllString(text, redact.Mask)
 }
@@ -51,8 +54,9 @@ func withoutPlaceholders(text string) string {
 func WithoutSecrets(a *subjects.Application) *subjects.Application {
 	secrets := secretsOf(a)
 	mask := func(text string) string {
-		// If the text has no secret outside its placeholders, keep it as it is. Masking could take
-		// a placeholder for a secret, as in user:{password}@{host}, and so remove the placeholder.
+		// If the text has no secret outside its placeholders, return it unmasked. For example, masking
+		// redis://user:{password}@{host} could replace {password} as if it were a real password. A
+		// replay of the saved command would then lack the placeholder.
 		if bare := withoutPlaceholders(text); secrets.String(bare) == bare {
 			return text
 		}

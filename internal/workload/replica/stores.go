@@ -22,10 +22,10 @@ const Kubernetes = "kubernetes"
 type store struct {
 	// url is the template for the placeholder {url}.
 	url string
-	// variables has the environment variables that decide which server an application reaches. They
-	// are set even if another store is under test, because an unset variable could lead to the
-	// user's own server. A loader of .env files might fill it in, or the client might default to
-	// localhost.
+	// The field "variables" has the environment variables that decide which server an application
+	// reaches. They are set even if another store is under test, because an unset variable could lead
+	// to the user's own server. For example, if REDIS_URL is unset, the application may take its
+	// value from the user's .env file, or connect to localhost by default.
 	variables []string
 	// settings are further variables, such as a user name. They are set only if this store is under
 	// test.
@@ -33,13 +33,13 @@ type store struct {
 }
 
 // awsVariables are the variables that DynamoDB and S3 share. They set made-up access keys, and hide
-// the user's configuration files. A client that ignores the endpoint and reaches the real AWS is
-// therefore refused there.
+// the user's AWS configuration files, which may hold real keys. So if an application ignores
+// AWS_ENDPOINT_URL and reaches the real AWS, its requests are refused there.
 var awsVariables = []string{
 	"AWS_ENDPOINT_URL={url}", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
 	"AWS_ACCESS_KEY_ID={user}", "AWS_SECRET_ACCESS_KEY={password}",
-	// Commands get an empty directory as HOME, but Java finds the user's real home directory
-	// anyway. So these two files are hidden explicitly.
+	// Hide ~/.aws/config and ~/.aws/credentials. Giving the command an empty directory as HOME is not
+	// enough, because Java finds the user's real home directory without that variable.
 	"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
 }
 
@@ -62,8 +62,9 @@ func named(names ...string) (variables []string) {
 // The function "with" appends the further arguments to a copy of the first, and returns that copy.
 func with(shared []string, more ...string) []string { return slices.Concat(shared, more) }
 
-// stores has an entry for each kind of server. The key for a backend is the backend's name up to
-// the first hyphen.
+// The map "stores" has an entry for each kind of server. The key for a backend is the backend's name
+// up to the first hyphen. For example, the backends redis and redis-quorum both have the key
+// "redis".
 var stores = map[string]store{
 	"consul":   {url: "http://{address}", variables: with(named("CONSUL"), "CONSUL_HTTP_ADDR={address}")},
 	"docstore": {url: "http://{address}", variables: []string{"FIRESTORE_EMULATOR_HOST={address}"}},
@@ -101,8 +102,9 @@ var stores = map[string]store{
 	"redis": {
 		url: "redis://{address}/0",
 		variables: with(named("REDIS", "VALKEY"), "LOCKPROOF_REDIS_URL={url}",
-			// CELERY_RESULT_BACKEND is empty, because any other value would make Celery store the
-			// results of tasks, which the application might not do otherwise.
+			// Celery, a task queue for Python, stores the results of tasks on the server that
+			// CELERY_RESULT_BACKEND names. That variable is set to "" and not to {url}, because a URL
+			// would turn this feature on in an application that does not use it.
 			"BROKER_URL={url}", "CELERY_BROKER_URL={url}", "CELERY_RESULT_BACKEND=",
 		),
 	},
@@ -137,9 +139,9 @@ const (
 // kubeconfig returns the contents of a kubeconfig file with a single cluster. If the server uses
 // TLS, the caller must write the root certificates to caFile.
 //
-// The cluster has the given address if the backend could be a Kubernetes API server: the backend
-// uses TLS, or its name begins with Kubernetes or backend.TCPPrefix. Otherwise the cluster has
-// closedAddress.
+// The cluster has the given address if the backend could be a Kubernetes API server. That is so if
+// the backend uses TLS, or if its name begins with "kubernetes" or "tcp://". Otherwise the cluster
+// has closedAddress.
 func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
 	type object = map[string]any
 	cluster := object{"server": "http://" + closedAddress}

@@ -2,14 +2,15 @@ package replica
 
 // This file sorts the requests of replicas into work, the lock's requests, and the rest.
 //
-// A request is an attempt at work if it matches the user's pattern. It is a unit of work only if
-// the store did not refuse it. An application that fences its writes is thus not blamed for a write
-// that had no effect.
+// A request is an attempt at work if it matches the user's pattern (--work). It is a unit of work
+// only if the store did not refuse it. For example, c0 has lost the lock, and sends a write with its
+// old fencing token. The store refuses the write, so no harm is done, and c0 is not blamed.
 //
-// Some replies are ambiguous (wire.Ambiguous). For example, a Redis script may return 0 to refuse a
-// write, or as its ordinary result. The application's first run, which has no fault, shows which
-// meaning applies to each kind of request. Nothing keeps the first replica (replica 0) from working
-// in that run, so the replies that it gets are taken to be ordinary results.
+// Some replies are ambiguous (wire.Ambiguous). For example, one Redis script returns 0 to refuse a
+// write, while another returns 0 as its ordinary result. The application's first run shows which
+// meaning applies to each kind of request. That run has no fault, and the first replica (replica 0)
+// starts alone, so the store has no reason to refuse its work. An ambiguous reply that it gets is
+// therefore taken for an ordinary result, with one exception; see Classifier.learn.
 
 import (
 	"maps"
@@ -31,7 +32,8 @@ var (
 	// notWork matches the resources that a standby may write too: Leases, Events and access reviews.
 	notWork = regexp.MustCompile(`^\w+ (leases|events|\w+reviews)$`)
 	// oldLock matches the resources in which applications kept their locks before Kubernetes had
-	// Leases. A write of such a resource is not work if it names the lock.
+	// Leases. A write of such a resource is not work if it matches the pattern of the lock's
+	// requests; see Classifier.NamesLock.
 	oldLock = regexp.MustCompile(`^\w+ (configmaps|endpoints)$`)
 )
 
@@ -52,17 +54,18 @@ type Classifier struct {
 	// pattern is the user's pattern of work. It is nil if the default definition of work on
 	// Kubernetes applies.
 	pattern *regexp.Regexp
-	// The field "request" is the part of the user's pattern before the Arrow. It can be matched
-	// before a request has its reply. If that part is invalid or matches everything, the field has
-	// the whole pattern.
+	// The field "request" is the part of the user's pattern before the Arrow. For the pattern
+	// "INCR count -> 7", it is "INCR count". It recognizes an attempt at work that has no reply yet,
+	// or got another reply. If that part is not a valid expression or matches everything, the field
+	// has the whole pattern.
 	request *regexp.Regexp
-	// The kinds of requests (see kindOf) for which an ambiguous reply is an ordinary result and not
-	// a refusal.
+	// The field "ordinary" is the set of the kinds of requests (see kindOf) for which an ambiguous
+	// reply is an ordinary result and not a refusal.
 	ordinary map[string]bool
-	// Whether this is the first run, in which IsWork fills in c.ordinary.
+	// The field "learns" is true in the first run, in which IsWork fills in c.ordinary.
 	learns bool
-	// The kinds of requests for which the first replica has had a reply that is clearly a success.
-	// Only the method learn uses this set.
+	// The field "applied" is the set of the kinds of requests for which the first replica has had a
+	// reply that is clearly a success. Only the method "learn" uses it.
 	applied map[string]bool
 }
 
@@ -133,8 +136,8 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 	case q.Delivered == 0 || outcome == wire.Refused || !c.Attempts(q):
 		return false
 	case c.MatchesReply(q):
-		// The user's pattern names this reply, as in "results -> 0". So the reply means success, even
-		// if it is ambiguous.
+		// The user's pattern includes this reply, as in "EVAL .* -> 0". So the user has said that the
+		// reply means success, even if it is ambiguous.
 		return true
 	case c.pattern != nil && !c.pattern.MatchString(q.Text):
 		// The pattern asks for a particular reply, and q got another.
@@ -144,8 +147,9 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 	if c.learns && q.Client == script.Victim {
 		c.learn(kind, outcome)
 	}
-	// Look up the masked kind too, because the kinds that come from the profile have their secrets
-	// masked.
+	// The reply is a clear success, or it is ambiguous and counts only for a kind in c.ordinary. In
+	// later runs, c.ordinary comes from the profile, in which secrets are masked. So look up the kind
+	// with its secrets masked too.
 	return outcome == wire.Applied || c.ordinary[kind] || c.ordinary[c.secrets.String(kind)]
 }
 
@@ -156,14 +160,17 @@ func (c *Classifier) learn(kind string, outcome wire.Outcome) {
 		// Take the reply for an ordinary result of this kind of request.
 		c.ordinary[kind] = true
 	case !c.applied[kind]:
-		// This is the first clear success of the kind. Any ambiguous replies before it were
-		// probably refusals, because the replica did not have the lock yet.
+		// This is the first clear success of the kind. Forget any ambiguous replies before it, because
+		// they were probably refusals after all. For example, a script returns 0 while the replica
+		// does not have the lock yet, and 1 from then on.
 		c.applied[kind] = true
 		delete(c.ordinary, kind)
 	}
 }
 
-// StopLearning keeps the rest of the first run from changing which ambiguous replies are ordinary.
+// StopLearning keeps the rest of the first run from changing which ambiguous replies are ordinary. A
+// workload calls it if the first replica may really be refused from now on, for example because
+// other replicas begin to compete with it for tasks.
 func (c *Classifier) StopLearning() { c.learns = false }
 
 // Learned returns the kinds in c.ordinary, sorted and one to a line, which is the form in which the
@@ -185,8 +192,10 @@ func WithoutNumbers(text string) string { return varying.ReplaceAllString(text, 
 func kindOf(q wire.Request) string {
 	words := strings.Fields(q.Text)
 	if strings.Contains(q.Op, " ") || len(words) < 2 {
-		// An operation of two words, such as "update pods", is a kind by itself. So is "EVALSHA e0e1",
-		// which runs a Redis script. EVAL may run the same script, so write EVAL for both.
+		// If the operation has two words already, as "update pods" has, it is the whole kind. Redis
+		// runs a script with EVAL or EVALSHA, and the operation then includes the start of the
+		// script's hash, as in "EVALSHA e0e1". A client may use both commands for one script, so give
+		// them the same kind.
 		return strings.Replace(q.Op, "EVALSHA", "EVAL", 1)
 	}
 	return q.Op + " " + WithoutNumbers(words[1])
