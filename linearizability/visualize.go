@@ -20,8 +20,8 @@ import (
 //
 //   - a violation of mutual exclusion;
 //   - an overlap that has an excuse, such as a lease that expired during a pause;
-//   - a set of responses that no correct lock could have given, in whatever order it handled the
-//     calls. This is not looked for in a semaphore or an application.
+//   - results of calls that no correct lock could have given, in whatever order it handled the
+//     calls. Visualize does not look for this third kind in a semaphore or an application.
 //
 // If there is no conflict, the page shows the first holds.
 //
@@ -46,9 +46,9 @@ func Visualize(w io.Writer, p history.Params, h history.Events, lock string) err
 	if len(holds) == 0 {
 		return errors.New("nothing to show: the lock was never granted")
 	}
-	// A question asks whether a correct lock could have granted some holds. Its field "model"
-	// defines what a correct lock is. There is a question for each kind of conflict, the gravest
-	// first. The page shows the first conflict that is found.
+	// Each value of this type asks Porcupine whether a correct lock could have granted the given
+	// holds. The field "model" defines what a correct lock is. The list of questions below has one
+	// for each kind of conflict, the gravest first. The page shows the first conflict that is found.
 	type question struct {
 		model model.Model
 		holds []*model.Hold

@@ -17,8 +17,9 @@ type Evidence struct {
 	// Checked is the number of cases that could have violated the property, including the cases
 	// that did. linearizability.Check never reports a property as OK if Checked is 0.
 	Checked int `json:"checked"`
-	// Exempted maps each reason for an exemption, such as "stalled", to the number of cases that
-	// were wholly or partly exempt for that reason. It is nil if no case was exempt.
+	// Exempted maps each reason for an exemption, such as "stalled", to the number of cases that were
+	// exempt for that reason. A case counts even if only a part of it was exempt, such as a part of a
+	// long wait. Exempted is nil if no case was exempt.
 	Exempted map[string]int `json:"exempted,omitempty"`
 }
 

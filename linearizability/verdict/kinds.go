@@ -5,9 +5,9 @@ package verdict
 // that it has declared, the kind is the name of that property, such as "fairness".
 type SymptomKind string
 
-// The kinds of symptoms that every lock is checked for. A loss signal is the notification by which a
-// lock tells its holder that the lease is lost. A client is undisturbed if no fault or pause hinders
-// it at the time. A replica is a running copy of an application that uses the lock.
+// The kinds of symptoms for the default invariants. A loss signal is the notification by which a
+// lock tells its holder that the lease is lost. A client is undisturbed if no fault or pause
+// hinders it at the time. A replica is a running copy of an application that uses the lock.
 const (
 	// TwoHolders means that more clients held the lock than it allows.
 	TwoHolders SymptomKind = "two-holders"
@@ -29,7 +29,8 @@ const (
 	Unreplicated SymptomKind = "unreplicated"
 	// SharedByThreads means that two threads of one client held the lock at once.
 	SharedByThreads SymptomKind = "shared-by-threads"
-	// LeaseLost means that an undisturbed holder lost the lock within its lease.
+	// LeaseLost means that an undisturbed holder lost the lock, although its lease should have
+	// lasted.
 	LeaseLost SymptomKind = "lease-lost"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
@@ -46,7 +47,8 @@ const (
 	// Blocked is a warning: after a brief fault, a client had to wait although nobody held the
 	// lock.
 	Blocked SymptomKind = "blocked"
-	// NoWait means that a blocking acquire gave up at once.
+	// NoWait means that a blocking acquire reported at once that the lock was held, instead of
+	// waiting.
 	NoWait SymptomKind = "no-wait"
 	// CallHangs means that a call did not return in time.
 	CallHangs SymptomKind = "call-hangs"
@@ -57,7 +59,8 @@ const (
 	// ShortLease means that a lease was much shorter than the lock declares: after its holder had
 	// crashed, another client was granted the lock too soon.
 	ShortLease SymptomKind = "short-lease"
-	// StaleRenewal means that a renewal succeeded after another client had held the lock.
+	// StaleRenewal means that a former holder renewed its lease successfully, although another client
+	// had been granted the lock in the meantime.
 	StaleRenewal SymptomKind = "stale-renewal"
 	// LostAfterRelease means that the loss signal came after a successful release.
 	LostAfterRelease SymptomKind = "lost-after-release"

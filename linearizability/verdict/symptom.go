@@ -16,8 +16,8 @@ type Symptom struct {
 	// Undecided reports that the checker cannot tell whether the lock is to blame. Usually the
 	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
-	// Timing reports that an unnoticed stall could have caused the symptom. Such a symptom counts as
-	// proven only if it recurs when the probe is run again.
+	// Timing is true if a stall that went unrecorded could have caused the symptom. Such a symptom
+	// counts as proven only if it recurs when the probe is run again.
 	Timing bool `json:"timing,omitempty"`
 	// Property is the name of the property under which the symptom is reported.
 	Property string `json:"property"`
@@ -25,9 +25,9 @@ type Symptom struct {
 	Detail string `json:"detail"`
 	// Note describes the symptom in a few words, such as "two holders".
 	Note string `json:"note"`
-	// Declare, if it is not zero, is an addition to the lock's declared contract under which the
-	// symptom would not be a violation. For example, two threads of a client may hold a lock at once
-	// if the lock declares SharedByThreads.
+	// Declare suggests what the user could add to the lock's contract so that the symptom would not
+	// be a violation. For example, if two threads of a client held the lock at once, Declare has
+	// SharedByThreads set. It is zero if there is no such suggestion.
 	Declare history.Contract `json:"declare,omitzero"`
 	// Lacks is set for a limitation. It names what the lock would need in order to avoid the
 	// symptom, such as "a deadline".
@@ -43,8 +43,8 @@ type Symptom struct {
 	At time.Duration `json:"at_ns"`
 	// Size is the duration of the overlap, or 0 if the symptom is not an overlap.
 	Size time.Duration `json:"size_ns,omitempty"`
-	// Count is the number of grants that violate mutual exclusion in the whole history, not only in
-	// this symptom. It is 0 for the symptoms of other rules.
+	// Count is set only for a symptom of mutual exclusion. It is the number of grants in the whole
+	// history that violate that property.
 	Count int `json:"count,omitempty"`
 	// Events has the indexes in the history of the events that show the symptom, in ascending
 	// order.

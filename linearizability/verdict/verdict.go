@@ -54,8 +54,9 @@ func (s Status) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText writes.
 func (s *Status) UnmarshalText(b []byte) error { return parseName(s, "status", statusNames[:], b) }
 
-// parseName sets *into to the position of "name" in "names". If the name is not there, parseName
-// returns an error such as `unknown status "x"`, in which "what" supplies the word "status".
+// parseName looks for the given name in the list of names, and stores its position in *into. If the
+// name is not there, parseName returns an error such as `unknown status "x"`. The parameter "what"
+// supplies the word "status" in that message.
 func parseName[T ~uint8](into *T, what string, names []string, name []byte) error {
 	i := slices.Index(names, string(name))
 	if i < 0 {
@@ -144,7 +145,7 @@ type Property struct {
 type Verdict struct {
 	// Verdict is the overall result: the worst status among the properties that are not
 	// informational. From worst to best, the statuses are Violation, Unknown, OK and NotApplicable.
-	// A run that is not a probe is OK only if some safety property is OK; see Vacuous.
+	// A run that is not a probe is OK only if some property of the class Safety is OK; see Vacuous.
 	Verdict Status `json:"verdict"`
 	// Malformed is the reason why the history could not be checked, or "" if the history is valid.
 	Malformed string `json:"malformed,omitempty"`
@@ -182,16 +183,16 @@ func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }
 
-// Decisive returns the property that best explains the given overall verdict. That is normally the
-// first property that has the same status and is not informational. Decisive returns false if there
-// is no such property.
+// Decisive returns the property that best explains the given overall verdict. That is the first
+// property that has the same status and is not informational, except that a violation of Recovery
+// is preferred to other violations. Decisive returns false if there is no such property.
 func Decisive(properties []Property, verdict Status) (Property, bool) {
 	first := -1
 	for i := range properties {
 		p := &properties[i]
-		// Prefer a violation of Recovery to all other violations. Recovery is checked only after
-		// the store has lost a write, or the lock's record was tampered with. Such a fault may
-		// cause the other violations even in a correct lock, but a failure to recover is a bug.
+		// Recovery is checked only after the store has lost a write, or the lock's record was tampered
+		// with. After such a fault, even a correct lock may violate other properties. But a failure to
+		// recover is a bug in the lock, so prefer it.
 		preferred := first < 0 || verdict == Violation && p.Name == Recovery
 		if p.Verdict == verdict && !p.Informational && preferred {
 			first = i

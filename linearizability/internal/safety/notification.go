@@ -41,12 +41,15 @@ func lossSignaled(p *timeline.Pass) {
 	}
 }
 
-// silentUntil returns the time until which the holder of h was left without a loss signal. That
-// time is when the signal came, the holder released the lock or crashed, or the history ended. The
-// deadline of the lease does not count, because the calling code may watch only the signal.
+// silentUntil returns the time until which the holder of h was left without a loss signal. The
+// silence ends when the signal comes, when the holder releases the lock or crashes, or when the
+// history ends. It does not end at the lease's deadline, because the code that uses the lock may
+// ignore the deadline and watch only the signal.
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
-	if h != g.LastHold() { // the lease became valid again, so g.Lost belongs to a later hold
+	if h != g.LastHold() {
+		// After h ended, the client considered its lease valid again, which began another hold of
+		// the same grant. Any loss signal in g.Lost belongs to that later hold.
 		return min(h.To, p.End)
 	}
 	return min(max(h.To, min(g.Lost, g.GivenUp())), p.End)
@@ -60,13 +63,16 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 	if p.Permits() == 1 {
 		return true
 	}
-	// In a semaphore, the rival has replaced a hold only if all permits were taken when the rival's
-	// hold began. Collect the holds of that moment.
+	// In a semaphore, the rival may have taken a free permit. It has replaced a hold only if no
+	// permit was free. So collect the holds that existed when the rival's hold began, including the
+	// rival's own. The call of the function conflict below tells whether they need more permits than
+	// there are.
 	others := slices.DeleteFunc(slices.Clone(p.HoldsOf(h.Lock)), func(o *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
-	// The history does not say which of those holds was replaced. Assume that h was, if the lock
-	// renews its leases and a fault may have stopped the renewals of h.
+	// If they do, some holder has lost its permit, but the history does not say which. Assume that it
+	// was the holder of h if the lock renews its leases and a fault has hit that client, because the
+	// fault may have stopped its renewals.
 	scope, _ := p.FaultScope(h.Client, rival.From)
 	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
@@ -74,13 +80,16 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 // showsLossUntil returns the time until which the rival's hold proves that the holder of h does not
 // have the lock. The result is Never if the proof does not end.
 func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
-	// The rival may have had the lock before h, and have learned of its grant late. In that case h
-	// may never have lost the lock, so count only the time until the rival's hold ends.
+	// The rival may really have had the lock before h. For example, the server grants the lock to c1,
+	// the rival, but the reply is delayed. c1's lease expires, c0 acquires the lock and begins h, and
+	// only then does c1 get its reply. c0 has lost nothing, and is owed no signal. So in such a case,
+	// count c0 as being without the lock only for as long as c1 believes that it has the lock.
 	if p.MayPrecede(rival, h) {
 		return rival.To
 	}
-	// The holder of h may have got the lock back through a reentry that returned after the rival's
-	// hold had ended.
+	// A reentry may take a new lease. For example, c0 loses the lock to c1, and c1 releases it. Then
+	// a reentry of c0 succeeds. c0 may now have the lock again, so the proof ends when the reentry
+	// returns.
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.Succeeded() && k.To > rival.To {
 			return k.To
@@ -90,14 +99,17 @@ func showsLossUntil(p *timeline.Pass, rival, h *index.Hold) time.Duration {
 }
 
 // checkSilence checks an interval in which the holder of h had lost the lock, but had got no loss
-// signal. The interval lasts from the start of the rival's hold until the given time. Two limits
-// apply: one for the holder to stop believing that it has the lock, and one for the signal to come.
+// signal. The interval lasts from the start of the rival's hold until the time given by the
+// parameter "to". Two limits apply: one for the holder to stop believing that it has the lock, and
+// one for the signal to come.
 func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	s := verdict.Symptom{Note: "has had no loss signal", Lock: h.Lock, Client: h.Client}
 	from := rival.From
 
-	// The time limit for ending the hold does not run while the client is paused. Nor does it run
-	// during a reentry that began before the rival's hold.
+	// Collect the times that do not count toward the first limit. A paused client cannot notice
+	// anything, so its pauses do not count. Nor does a reentry that began before the rival's hold,
+	// because that call may have to wait for the rival. Until it returns, the caller cannot ask
+	// whether its lease is still valid.
 	gaps := p.Pauses(h.Client)
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
@@ -113,8 +125,8 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 			"had no loss signal %s after another client was granted the lock", index.Text(end-from))
 	}
 
-	// Even if a deadline has ended the hold, the signal itself must come within p.LivenessTimeout,
-	// which counts from when the faults have healed.
+	// Even if a deadline has ended the hold, the signal itself must come within p.LivenessTimeout.
+	// Overdue starts that timeout only once the faults have healed.
 	if late, ok := p.Overdue(h.Client, index.Span{From: from, To: to}, p.LivenessTimeout); ok {
 		s.Kind = verdict.NeverTold
 		s.At = late.To
@@ -127,9 +139,10 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 // even if no other replica happens to work at the same time.
 func workEndsWithLease(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		// Find the earliest time at which a lease ended while the replica went on working.
-		ended := index.Never
-		last := time.Duration(0) // the last unit of work that was done after that end
+		// Find the units of work that were done after a lease had ended. If the replica worked past the
+		// end of several leases, report the earliest of those ends.
+		ended := index.Never     // when that lease ended
+		last := time.Duration(0) // the time of the last unit of work for which that lease had ended
 		reason := ""
 		for _, at := range h.Units {
 			end, why := leaseEnd(p, h.Client, at)
@@ -145,8 +158,9 @@ func workEndsWithLease(p *timeline.Pass) {
 
 		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
-		// The late work counts as a limitation if the replica could not have avoided it, such as
-		// after a server fault. That excuse must have arisen by the time the lease ended.
+		// The late work is graded as a limitation if the replica had an excuse when its lease ended.
+		// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
+		// pause. When c0 resumes, it does the work, and no lock could have prevented that.
 		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
 			s.Kind = verdict.StaleHolder
 			s.Grade = verdict.GradeLimitation
@@ -161,9 +175,9 @@ func workEndsWithLease(p *timeline.Pass) {
 	}
 }
 
-// leaseEnd returns the latest time at which a replica's lease can end, or Never if that is unknown.
-// A lease is renewed only by a request, so leaseEnd judges by the replica's last request up to the
-// given time. The second result describes the end, for use in a message.
+// leaseEnd returns the time by which a replica's lease must have ended, or Never if that is
+// unknown. It judges by the replica's last request up to the given time, because a lease cannot be
+// renewed without a request. The second result describes how the lease ended, for use in a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
 	q := p.LastRequest(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
@@ -173,8 +187,9 @@ func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration
 	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"
 	case q.Op == history.OpRequest && renewsVisibly && p.Contract.Lease == history.Renewed:
-		// At best the request was a renewal, so the lease ends at most one ttl later. That holds
-		// only if the lock's renewals show up as requests (renewsVisibly).
+		// At best the request was a renewal, so the lease ends at most one ttl later. This reasoning
+		// needs renewsVisibly: if the lock's renewals were not recorded as requests, the replica might
+		// have renewed since.
 		return q.Time() + p.TTL, "its lease had ended"
 	}
 	return index.Never, ""
@@ -205,7 +220,8 @@ func noLossAfterRelease(p *timeline.Pass) {
 }
 
 // mayHaveEnded reports whether the lease of h may have ended by the given time without a bug in the
-// lock: by an unavoidable expiry, a server fault, or the release of a thread that shares the lease.
+// lock. There are three ways: the lease expired unavoidably, a server fault destroyed it, or
+// another thread of the same client shared the lease and may have released it.
 func mayHaveEnded(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	return min(p.UnavoidableExpiry(h), p.ServerFault(h)) <= at || p.SharedWithThread(h)
 }

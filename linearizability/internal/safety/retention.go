@@ -30,7 +30,8 @@ func leaseRetained(p *timeline.Pass) {
 			continue
 		}
 		switch at, lost := p.LostAt(h); {
-		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To: // it expired as the acquire returned
+		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To:
+			// The client knew that its lease had expired as soon as the acquire returned.
 			checkExpiredGrant(p, h)
 		case lost:
 			checkLoss(p, h, at)
@@ -41,12 +42,13 @@ func leaseRetained(p *timeline.Pass) {
 }
 
 // checkExpiredGrant reports that the lease of h had expired when it was granted, unless a fault or
-// a stall delayed the acquire. The typical bug is a lock that counts its lease from the start of a
-// long wait, and not from the attempt that succeeded.
+// a stall delayed the acquire. A blocking acquire may make many attempts to get the lock. The
+// typical bug is a lock that counts its lease from the start of the acquire, and not from the
+// attempt that succeeded. After a wait of more than a ttl, such a lease seems to be over at once.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
-	// Find when the successful attempt began, because an earlier stall cannot have used up the lease.
-	// An attempt may take several requests. Assume that it began with the earliest request that is
-	// within p.Lease of the client's last request.
+	// Estimate when the successful attempt began, because a stall before then cannot have used up the
+	// lease. An attempt may take several requests. Assume that it began with the earliest request
+	// that was sent less than one lease length (p.Lease) before the client's last request.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.
@@ -56,8 +58,9 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
-	// Count the symptom only if it recurs in another run. An unrecorded stall may have delayed the
-	// client between reading its clock and sending its request.
+	// An unrecorded stall may have delayed the client between reading its clock and sending its
+	// request, and so have used up the lease. So set Timing, which means that the symptom is believed
+	// only if it recurs in another run.
 	s.Timing = true
 	p.Report(s, []int{h.Began, h.Ended},
 		"waited for %s, and was granted a lease that had already expired", index.Text(h.From-h.Acquire.From))
@@ -69,15 +72,18 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 // The symptom is a warning if the holder had faults that a good lock would have survived, and a
 // violation if the holder had no fault.
 func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
-	// Include the faults that begin up to one request timeout after "at". If the holder learned of the
-	// loss by asking about its lease, "at" is when that query began. A fault may have hit the query
-	// later, while it ran.
+	// Include the faults that begin up to one request timeout after the given time. For example, c0
+	// asks the lock whether its lease is still valid. A fault hits that query while it runs, and so
+	// the answer is no. The loss is dated to the start of the query, which is before the fault that
+	// caused it.
 	faults := faultsOf(p, h, at+p.RequestTimeout)
-	// A fault explains the loss, with two exceptions that a lock should survive: a wrong clock, and a
-	// network fault that is brief enough to leave time for a renewal.
+	// The function "explains" reports whether f is a good reason for the loss. Every fault is, except
+	// for two kinds that a lock should survive: a wrong clock at the client, and a network fault that
+	// is brief enough to leave time for a renewal.
 	explains := func(f timeline.Fault) bool {
-		// Any fault that begins during the release explains why the release reports a loss. The
-		// first request may have freed the lock, so that the retry finds the lease gone.
+		// Even those two kinds count if they begin during the release. For example, c0's release frees
+		// the lock, but the reply is lost. c0 sends the request again, finds its lease gone, and
+		// reports a loss.
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
 		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
 	}

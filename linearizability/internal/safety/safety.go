@@ -19,8 +19,8 @@
 //   - A lock has a deadline if it tells the holder when its lease ends, and a loss signal if it
 //     notifies the holder that the lease has been lost.
 //   - A reentry is an acquire by a caller that already holds the lock.
-//   - A hold has an excuse if it may overlap other holds without a bug in the lock, for example
-//     after a server fault. The code stores an excuse as the time from which it applies.
+//   - An excuse is a reason why even a correct lock may let a hold overlap other holds, such as a
+//     server fault. The code stores an excuse as the time from which it applies.
 //   - A server fault is one in which the server breaks its own guarantees: it loses a write, its
 //     clock jumps, or the lock's record is changed from outside.
 //   - A replica is one instance of an unmodified application. Its calls of the lock are not visible,

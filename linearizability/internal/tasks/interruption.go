@@ -16,10 +16,10 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// The function held returns the longest span in which the process that made the attempt r can have
-// owned the task t. A process owns a task from its claim until its acknowledgment. The history shows
-// neither, so the span is the attempt plus a margin at both ends, limited to the life of the
-// process.
+// The function "held" returns the longest span in which the process that made the attempt r can
+// have owned the task t. A process owns a task from when it claims the task until it acknowledges
+// it. The history shows neither of these requests. So the span is the attempt plus a margin at both
+// ends, limited to the life of the process.
 func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	margin := limits.TaskMargin(&p.Params)
 	claimed := r.From - margin
@@ -29,10 +29,11 @@ func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
 	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+margin, r.Process.To)}
 }
 
-// interrupted reports whether the process that made the attempt r may have been kept from renewing
-// its claim on the task t, or from acknowledging t. The cause may be a failure of the process, a
-// long stall or a fault. A cause counts only while the process owns the task, and only up to the
-// time given as "before".
+// interrupted reports whether the process that made the attempt r may have been kept from telling
+// the server that it was still running the task t, or that it had finished t. The server may then
+// give t to another process. The cause may be a failure of the process, a long stall or a fault. A
+// cause counts only while the process owns the task, and only up to the time given by the last
+// parameter.
 func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before time.Duration) bool {
 	has := held(p, t, r)
 	has.To = min(has.To, before)
@@ -44,12 +45,14 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 		case !f.Hits(r.Process.Client), harmless(p, f):
 			return false
 		case f.Impact() == faulttable.Kills:
-			// Only the instant of a kill counts, because a kill does not affect the replica's next process.
+			// Only the instant of a kill counts. The span of f may reach into the life of the replica's
+			// next process, but the kill does that process no harm.
 			return has.Overlaps(f.From, f.From)
 		case isolates(f) && f.From < has.From && r.From < f.To:
-			// The process was already cut off at the earliest time at which it can have claimed the
-			// task, and still was when it began the task. So it began the task without a claim, which
-			// the fault does not excuse.
+			// The process began the task without a claim, which the fault does not excuse. For example,
+			// c0 is cut off from the server, and much later, while still cut off, it begins the task. c0
+			// cannot have claimed the task during the fault. Nor can it have done so before the fault,
+			// because has.From is the earliest possible time of the claim.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
@@ -57,7 +60,8 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 }
 
 // harmless reports whether f gives a correct queue no reason to repeat or lose a task. That is true
-// if f only makes a replica's clock wrong, or is a delay that leaves time to renew a claim.
+// if f only makes a replica's clock wrong, or is a delay so brief that the replica can still tell
+// the server in time that it is running its task.
 func harmless(p *timeline.Pass, f timeline.Fault) bool {
 	return f.Impact() == faulttable.Skews || f.Impact() == faulttable.Delays && p.IsBrief(f)
 }
@@ -79,12 +83,14 @@ func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool 
 	if len(t.Runs) > 0 {
 		return interrupted(p, t, t.Runs[0], before)
 	}
-	// A task that never began may have been on its way to any replica. So a fault of any replica
-	// explains its loss, unless the fault is harmless.
+	// The task never began, but a replica may have claimed it. For example, the server hands the task
+	// to c0 and removes it from the queue, but the reply is lost. The history does not show which
+	// replica claimed the task. So a fault of any replica explains the loss, unless the fault is
+	// harmless.
 	margin := limits.TaskMargin(&p.Params)
 	for i, e := range p.Index.Events {
-		// Look only at faults that began or ended between shortly before the task's submission and the
-		// time "before".
+		// Look only at the events at which a fault began or ended. Skip those from well before the
+		// task's submission, and those from the given time on.
 		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
 			continue
 		}

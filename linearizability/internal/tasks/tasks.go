@@ -14,7 +14,8 @@
 //     also schedule tasks by themselves.
 //   - An attempt ([worklog.TaskRun]) is the time in which one process runs a task. The process
 //     claims the task from the server before the attempt, and acknowledges the task afterwards.
-//   - The drain is a time after the fault in which the load is paused, so that all tasks can finish.
+//   - The drain is a time in which the load is paused, so that all tasks can finish. It follows the
+//     fault that a probe injects.
 //   - A queue declares its delivery. With at-least-once delivery it may repeat a task that a fault
 //     interrupts, and with at-most-once delivery it may drop that task.
 //   - A symptom is one way in which a history breaks a rule. A symptom is a violation, unless it is
@@ -66,10 +67,12 @@ func excuse(s *verdict.Symptom, lacks string) {
 	s.Lacks = lacks
 }
 
-// runsOnce checks that no task begins more often than it was submitted. With at-least-once
-// delivery, a task may be repeated once for each of its attempts that was interrupted, for example
-// by a crash. Such a repetition is only a limitation. So is a repetition after the server has
-// broken its guarantees, whatever the delivery.
+// runsOnce checks that no task begins more often than it was submitted. A further attempt is a
+// violation, except in two cases, in which it is only a limitation:
+//
+//   - The delivery is at-least-once, and an earlier attempt was interrupted, for example by a crash.
+//     Each interrupted attempt allows one more attempt.
+//   - The server has broken its own guarantees, for example by losing a write.
 func runsOnce(p *timeline.Pass) {
 	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -80,9 +83,9 @@ func runsOnce(p *timeline.Pass) {
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// "whole" has the attempts that count against the allowed number under at-least-once
-			// delivery. They are this repetition and the earlier attempts, except for those that
-			// were interrupted before this repetition began.
+			// At-least-once delivery does not count an interrupted attempt against the allowed number. So
+			// take the attempts up to and including t.Runs[n], and drop those that had been interrupted
+			// by the time t.Runs[n] began.
 			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
 				return interrupted(p, t, r, s.At)
 			})
@@ -98,9 +101,9 @@ func runsOnce(p *timeline.Pass) {
 	}
 }
 
-// noneIsLost checks that every task from before the drain has finished by the end of the drain. An
-// unfinished task counts as lost if the drain has left the replicas enough time for it, or if
-// at-most-once delivery forbids another attempt.
+// noneIsLost checks that every task that was submitted or begun before the drain has finished by
+// the end of the drain. An unfinished task counts as lost if the drain has left the replicas enough
+// time for it, or if at-most-once delivery forbids another attempt.
 func noneIsLost(p *timeline.Pass) {
 	h := p.Index.Events
 	m := p.Profile.Work.Tasks
@@ -112,10 +115,10 @@ func noneIsLost(p *timeline.Pass) {
 	log := worklog.Tasks(h[:ended])
 	end := h[ended].Time()
 
-	// The replicas have a backlog for as long as they keep beginning new tasks of the load. During
-	// a backlog, an unfinished task may just be waiting in the queue. So the timeout for finishing
-	// the tasks counts from the end of the backlog, or from the start of the drain if that is
-	// later.
+	// The load may have submitted tasks faster than the replicas can run them. While the replicas
+	// work off such a backlog, an unfinished task may just be waiting for its turn. So start the
+	// timeout at the end of the backlog, which is the last time that a task of the load began its
+	// first attempt. Start it no earlier than the drain.
 	idleSince := max(h[began].Time(), log.BacklogEnd(m))
 	overdue := p.Exceeds(idleSince, end, limits.TaskTimeout(&p.Params))
 	atMostOnce := p.Contract.Delivery == history.AtMostOnce
@@ -145,9 +148,9 @@ func noneIsLost(p *timeline.Pass) {
 	}
 }
 
-// replicaGoesOn checks that no replica has stopped taking tasks. A stuck replica goes unnoticed as
-// long as another replica takes all the tasks. So a probe ends by killing the replicas that do take
-// tasks. If no task then begins for a long time, the survivors are stuck.
+// replicaGoesOn checks that no replica has stopped taking tasks. A replica that takes no tasks need
+// not be stuck, because other replicas may always be quicker. To find out, a probe ends by killing
+// the replicas that do take tasks. If no task then begins for a long time, the survivors are stuck.
 func replicaGoesOn(p *timeline.Pass) {
 	h := p.Index.Events
 	var since time.Duration     // the last time that a task began, or a fault or the drain began or ended
@@ -161,9 +164,9 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// No replica has begun a task after the time "since". That is no failure if no task has been
-	// submitted meanwhile. The history shows the submissions only if the load prints the IDs of its
-	// tasks.
+	// No replica has begun a task after the time in the variable "since". That is no failure if no
+	// task was submitted after that time either. But that can be known only if the load prints the
+	// IDs of its tasks (Submits is set), because otherwise the history records no submissions.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return
@@ -177,7 +180,7 @@ func replicaGoesOn(p *timeline.Pass) {
 	for client := range p.Clients {
 		switch last := p.LastEvent(client, p.End, history.OpStart, history.OpExit); {
 		case last < 0: // the replica was never started
-		case h[last].Op == history.OpExit && h[last].Phase == history.Info:
+		case h[last].Op == history.OpExit && h[last].Phase == history.Info: // Info marks a kill
 			kills = append(kills, last)
 		default:
 			survivors = append(survivors, client)
@@ -185,7 +188,9 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 	for _, client := range survivors {
 		s := verdict.Symptom{Kind: verdict.TakesNoTasks, Note: "takes no task for " + idle, Client: client, At: p.End}
-		if serverFailed(p, 0, p.End) { // the server may have lost the schedule that creates the tasks
+		// Replicas may create their tasks from a schedule that they keep in the server. If the server
+		// has lost a write, it may have lost that schedule, so that no task is created any more.
+		if serverFailed(p, 0, p.End) {
 			excuse(&s, reliableServer)
 		}
 		p.Report(s, append([]int{p.LastEvent(client, p.End, history.OpTask)}, kills...),
@@ -193,8 +198,9 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 }
 
-// victim returns the replica that the first fault hit. It returns 0 if there was no fault. It also
-// returns 0 if the fault hit the server, because such a fault is recorded under client 0.
+// victim returns the replica that the first fault hit. A lost task that no replica began is
+// reported under that replica. victim returns 0 if there was no fault. It also returns 0 if the
+// fault hit the server, because such a fault is recorded under client 0.
 func victim(h history.Events) int {
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault }); i >= 0 {
 		return h[i].Client

@@ -11,12 +11,12 @@ import (
 )
 
 // Cite returns the positions, in ascending order, of the events that a person needs to see to
-// understand a symptom of a probe. A rule names only the events that it compared. Cite adds what
-// led to them: the main events of each grant involved (see lifeOf), the faults, and the calls on
-// the lock that may have interfered.
+// understand a symptom of a probe. The rule that reported s has put only the events that it
+// compared into s.Events. Cite adds what led to those events: the main events of each grant
+// involved (see lifeOf), the faults, and the calls on the lock that may have interfered.
 func (t *Timeline) Cite(s verdict.Symptom) []int {
 	events := index.SortedUnique(slices.Clone(s.Events))
-	since := s.At // becomes the time of the earliest event that the rule named
+	since := s.At // becomes the time of the earliest event in s.Events
 	for _, i := range slices.Clone(events) {
 		e := &t.Index.Events[i]
 		since = min(since, e.Time())
@@ -28,9 +28,9 @@ func (t *Timeline) Cite(s verdict.Symptom) []int {
 		}
 	}
 	events = append(events, t.interference(s.Lock, since, s.At)...)
-	// If the start or the result of a call is cited, cite the whole call: its start, its end, and
-	// any event with which the caller gave up or canceled. An event that does not exist is -1,
-	// which SortedUnique drops.
+	// If the start or the result of a call is cited, cite the whole call: its start, its end, and any
+	// event with which the caller stopped waiting for the call or canceled it. The position of an
+	// event that does not exist is -1, which SortedUnique drops.
 	for _, k := range t.Index.Calls {
 		if slices.Contains(events, k.Began) || k.Returned() && slices.Contains(events, k.Ended) {
 			events = append(events, k.Began, k.GiveUpEvent, k.Ended, t.LastEvent(k.Client, min(k.Canceled, s.At), history.OpCancel))
@@ -54,8 +54,8 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 		}
 	}
 	// There may be many renewals, so include at most two.
-	renewal := -1 // the invoke of the last renewal
-	renewed := -1 // the invoke of the last successful renewal
+	renewal := -1 // the event that began the last renewal
+	renewed := -1 // the event that began the last successful renewal
 	for _, k := range g.Calls {
 		switch {
 		case k.From > until:
@@ -71,13 +71,13 @@ func (t *Timeline) lifeOf(grant int64, until time.Duration) (events []int) {
 	return append(events, renewal, renewed)
 }
 
-// interference returns the events of the calls on a lock that may have caused a symptom. "until" is
-// the time of the symptom. The result has up to two things for each client:
+// interference returns the events of the calls on a lock that may have caused a symptom. The
+// parameter "until" is the time of the symptom. The result has up to two things for each client:
 //
 //   - The client's last call that failed or was canceled, with the main events of that call's grant
 //     (see lifeOf), because such a call may have left something behind in the store.
 //   - The main events of the last grant that the client released in [since, until], because a
-//     release may have ended the lease of another client.
+//     faulty release may delete the record of another client's lease.
 func (t *Timeline) interference(lock string, since, until time.Duration) (events []int) {
 	failed := map[int]bool{}   // the clients whose last failed call has been found
 	released := map[int]bool{} // the clients whose last release has been found

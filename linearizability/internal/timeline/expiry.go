@@ -17,8 +17,8 @@ import (
 
 // LeaseKind returns the kind of lease against which the lock is checked. That is the declared kind,
 // with one exception. If the lease is declared fixed, but the profile shows that the library renews
-// it, the lease counts as renewed. A measurement can thus make the check stricter, but never more
-// lenient.
+// it, the lease counts as renewed. That makes the check stricter, because a fixed lease may expire
+// without any fault, whereas a renewed lease may expire only if its holder is kept from renewing.
 func (p *Pass) LeaseKind() history.LeaseKind {
 	if p.Contract.Lease == history.Fixed && p.Profile.Renewed {
 		return history.Renewed
@@ -28,7 +28,8 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 
 // UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
 // did everything right. It returns Never if nothing excuses an expiry. In particular, it returns
-// Never outside of probes, and for a lease that is permanent or whose kind is not declared.
+// Never outside of probes, if the contract declares no kind of lease, and if it declares that
+// leases never expire.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
 		return index.Never
@@ -56,23 +57,25 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	}
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
-	// If the requests were recorded, assume that the lease starts with the last request before the
-	// grant. But that request may be a watch, which was sent long before and then waited for a
-	// release. So assume that the lease starts at most OldestGrantRequest before the grant.
+	// If the requests were recorded, assume that the lease starts with the client's last request
+	// before the grant, but at most OldestGrantRequest before the grant. The limit is for a request
+	// that waits in the server. For example, c0 asks to be told when the lock is free, and is granted
+	// the lock a minute later without sending another request. Its lease is not a minute old.
 	if len(t.requests) > 0 {
 		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
 	}
 	for _, f := range t.Faults {
-		// Ignore a fault that delays a single request and began before the acquire. The delayed
-		// request belongs to an earlier call.
+		// Ignore a fault that delays only one request, if it began before the acquire did. The request
+		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
-			// The fault may have delayed the reply to the acquire, so the lease may be as old as the
-			// fault.
+			// The server may have granted the lease just as the fault began, and the fault may then have
+			// held up the reply. So the lease may be as old as the fault.
 			start = min(start, f.From)
 		} else if len(t.requests) > 0 && t.Blocked(h, f) {
-			// The fault kept the acquire waiting in the server, for example behind a transaction of a
-			// paused client. The lease may count from the request that had to wait.
+			// The fault kept a request of the acquire waiting in the server, for example behind a
+			// transaction of a paused client. The server may count the lease from when that request
+			// arrived. It is the client's last request before the fault ended.
 			start = min(start, lastRequest(f.To-limits.FaultEndSlack(t.RequestTimeout)))
 		}
 	}
@@ -85,19 +88,23 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
 	for _, i := range p.interruptionsOf(h.Client) {
-		reach := i.Span // the interruption affects a hold that overlaps this span
-		expiry := i.tooLong
+		reach := i.Span     // the times at which the interruption can harm a lease
+		expiry := i.tooLong // the earliest time at which it can have ended the lease of h
 		if p.Profile.Session {
-			// The lease ends with the client's session on the server. The session began before the
-			// acquire, and may already have missed heartbeats. So even an interruption that ended
-			// shortly before the acquire may let the lease expire.
+			// The lease ends with the client's session on the server, and the session is older than the
+			// acquire. For example, c0 is paused and misses its heartbeats. It resumes and acquires the
+			// lock, and then the server ends the session because of the missed heartbeats. So even an
+			// interruption that ended shortly before the acquire counts.
 			reach.To += p.Expiry
 		} else {
-			// The lease has a timer of its own, so it lasts for ShortestLease even without a renewal.
+			// Without a session, each lease has its full length from its own start. So it lasts for
+			// ShortestLease even if it is never renewed.
 			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
 		}
-		// An interruption counts only if another hold began during it or soon after it. If nobody took
-		// over by then, the holder has had time to renew its lease again.
+		// An interruption counts only if another hold began during it or soon after it. For example, c0
+		// is paused for longer than the ttl, but nobody takes the lock. c0 resumes and has time to
+		// renew its lease, or to find that it is gone. If c1 is granted the lock much later, while c0
+		// still believes that it is the holder, the pause is no excuse.
 		takesOver := func(o *index.Hold) bool {
 			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
 		}
@@ -108,9 +115,10 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	return first
 }
 
-// lostConnection returns the earliest time at which a fault may have closed the connection that the
-// lease of h depends on, or Never. A network cut or an outage of the server may close the
-// connection at once. A delay can close it only by making a request time out.
+// lostConnection is for a lease that lasts as long as its holder's connection to the server. It
+// returns the earliest time at which a fault may have closed the connection of the holder of h, or
+// Never. A fault that cuts the network or takes the server down may close the connection at once. A
+// delay can close it only by making a request time out.
 func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	first := index.Never
 	for _, f := range p.Faults {
@@ -134,8 +142,8 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	if h.Grant.ID != 0 { // the hold of a replica has no grant
 		first = h.Grant.Tampered
 	}
-	// A fault that was active during the acquire counts from its start, which may precede the
-	// grant.
+	// Also count such a fault if it was active during the acquire, because it may have destroyed the
+	// lease before the client learned of the grant. The result may then be before the start of h.
 	for _, f := range t.Faults {
 		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
 			first = min(first, f.From)
@@ -144,14 +152,17 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede reports whether the hold "later", which began after h in the history, may really have
-// had the lock before h. That is possible if the grant of "later" was delayed on its way to the
-// client.
+// MayPrecede takes two holds, of which the first began after the second according to the history.
+// It reports whether the server may nevertheless have granted them in the opposite order. For
+// example, the server grants the lock to c1, but the reply is delayed. c1's lease expires, and c0
+// acquires the lock and begins h. Only then does c1 get its reply and begin its hold, which is the
+// parameter "later".
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
-	// The lease of "later" must have had an excuse to end before h began. A lock that promises
-	// FencedOnly needs no excuse, because its clients may go on holding leases that have ended.
+	// In the example, c1's lease ended before h began. A correct lock needs an excuse for that. The
+	// exception is a lock that promises FencedOnly, which declares that a client may go on believing
+	// in a lease that has ended.
 	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
-	// And the acquire of "later" must already have been under way when h began.
+	// c1's acquire must also have been under way already when h began.
 	return stale && later.Acquire.From <= h.From
 }
 
@@ -163,11 +174,12 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
-		// A hold that began later proves nothing unless the store also granted it later. A greater token
-		// shows that order.
+		// The hold "next" began after h, but it proves nothing unless the store also granted it after
+		// h. One sign of that order is a greater fencing token.
 		byToken := next.Token > h.Token && h.Token != 0
-		// The order of the holds shows it too, unless the later grant may have been delayed on its way
-		// to the client.
+		// Without that sign, trust the order in which the two holds began, unless the reply that
+		// granted "next" may have been delayed. A lease that had expired on arrival suggests such a
+		// delay.
 		byTime := !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
 		isLater := byToken || byTime
 		if next.From >= from && next.Excludes(h) && isLater {

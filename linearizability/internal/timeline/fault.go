@@ -55,11 +55,14 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	case e.Op == history.OpStall && len(t.serverStalls) > 0:
 		t.serverStalls[len(t.serverStalls)-1].To = e.Time()
 	case e.Op == history.OpCrash, e.Op == history.OpStart:
-		// A crash begins with the client's OpCrash, and ends with its next OpStart.
+		// These events have no Fault field set, so make up a fault for them. A crash begins with the
+		// client's OpCrash, and ends with its next OpStart.
 		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
-		return // e only injects the crash; the case above records it, from the client's OpCrash
+		// e records only that a crash was injected. The crash itself has an OpCrash event, which the
+		// previous case handles. Ignore e, so that the crash is not listed twice.
+		return
 	}
 	switch {
 	case injected == nil:
@@ -79,8 +82,9 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 //
 //   - whom the faults hit: nobody, only other clients, or this client. A fault of the server hits
 //     every client.
-//   - the time from which none of the faults can have hindered the client. That time is 0 if there
-//     was no fault, and is later than the given time if a fault still hinders the client.
+//   - the time by which all of those faults had healed. The faults of other clients count too,
+//     because a paused holder, for example, can keep this client waiting. The time is 0 if there was
+//     no fault, and is later than the given time if a fault is still active.
 func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope, healed time.Duration) {
 	for _, f := range t.Faults {
 		switch {
@@ -102,9 +106,11 @@ func (t *Timeline) FaultScope(client int, at time.Duration) (e limits.FaultScope
 }
 
 // TimesToCheck returns the times at which to check whether a wait, which spans s, has exceeded its
-// time limit. These times are the end of s, and the instant before each fault that began during s.
-// If only the end were checked, a fault could excuse a wait that was already too long when the
-// fault began.
+// time limit. These times are the instant before each fault that began during s, and the end of s.
+//
+// Checking only the end would not do, because a time limit starts again when a fault heals. For
+// example, c0 has already waited for too long when a fault begins, and gets the lock soon after the
+// fault has healed. At the end of s, the wait would seem short.
 func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 	for _, f := range t.Faults {
 		if s.From < f.From && f.From <= s.To {
@@ -130,7 +136,7 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) t
 }
 
 // WithRecovery returns the span of f, extended by the time that a client may need to recover from
-// f. During that time, the aftereffects of f can end even a lease that was granted after f.
+// f. A lease that is granted during that extra time may still be lost because of f.
 func (t *Timeline) WithRecovery(f Fault) index.Span {
 	switch {
 	case f.OfServer():
@@ -162,7 +168,8 @@ func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	end := f.To - limits.FaultEndSlack(t.RequestTimeout)
 	// A blocked acquire was in progress when f ended, and was granted soon afterwards.
 	waited := h.Acquire.From < end && end <= h.Acquire.To && h.Acquire.To < f.To+t.Expiry
-	// Its client also sent no request for a whole request timeout before f ended.
+	// Its client also sent no request for a whole request timeout before f ended. A client that
+	// kept sending requests was polling for a taken lock, and was not stuck in the server.
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
@@ -179,11 +186,12 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	if all, known := p.interruptions[client]; known {
 		return all
 	}
-	// "gaps" lists the client's pauses and network faults. They count only if they add up to
-	// p.Brief within one ttl, because less than that leaves time to renew.
+	// The variable "gaps" lists the client's pauses and network faults. They make an interruption
+	// only if they add up to p.Brief within one ttl, because less than that leaves time to renew.
 	gaps := p.Pauses(client)
-	// "outages" lists the times that count from their very start: long stalls of the host, stalls
-	// of the server, and faults that take the server down.
+	// The variable "outages" lists the long stalls of the host, the stalls of the server, and the
+	// faults that take the server down. Each of them is an interruption by itself, and may cost the
+	// lease from its first instant.
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
 	for _, f := range p.Faults {
 		if f.OfNetwork() && f.Hits(client) {
@@ -197,12 +205,14 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	return all
 }
 
-// A gap is a span of time in which a client could not renew its lease. addingUp finds each series
-// of consecutive gaps whose durations add up to "length". The sum must be reached within the time
-// "window" from the start of the series' first gap.
+// addingUp finds the interruptions among the given gaps, which are spans in which a client could
+// not renew its lease. An interruption is a series of consecutive gaps whose durations add up to
+// the parameter "length". The sum must be reached no later than the parameter "window" after the
+// start of the series. The interruption lasts until the end of the series' last gap, and its field
+// tooLong is the time at which the sum is reached.
 //
-// It returns an interruption for each series. The interruption lasts from the start of the first
-// gap to the end of the last gap. Its field tooLong is the time at which the sum is reached.
+// For example, with a length of 3s and a window of 10s, the gaps from 0s to 2s and from 5s to 7s
+// make an interruption from 0s to 7s, whose tooLong is 6s.
 //
 // The gaps must be disjoint and in order, unless length is 0. In that case every gap is an
 // interruption by itself.

@@ -24,9 +24,10 @@ import (
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
-		// The model may also check that fencing tokens grow. A client that acquires its own lease again
-		// may keep its token, and a hold does not show whether that happened. So favor the lock, and
-		// mark every hold as Reacquired, which lets a client repeat its token.
+		// Besides overlaps, package model can check that each grant has a greater fencing token than
+		// the one before. But if c0 acquires a lock that it still has, it may get the same lease back,
+		// with the same token. A hold does not show whether that happened. So favor the lock, and mark
+		// every hold as Reacquired, which lets a client repeat its own token.
 		m := &model.Hold{
 			ID:         i,
 			Client:     h.Client,
@@ -40,9 +41,9 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 		m.Acquire = model.At(h.From)
 		m.End = model.At(end(h))
 		if m.End.To < h.From {
-			// The lease may have ended before the grant arrived. The client still had the lock at
-			// some instant of its acquire, so pass ranges after all, and let Porcupine find that
-			// instant.
+			// The lease may have ended before the hold began. For example, the reply that grants c0 the
+			// lock is delayed for longer than the ttl. c0 still had the lock at some unknown instant of
+			// its acquire. So pass ranges after all, and let Porcupine find an instant that fits.
 			m.Acquire.From = min(h.Acquire.From, h.From)
 			m.End.To = h.From
 		}
@@ -54,9 +55,10 @@ func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model
 // OwnEnd returns the recorded end of h. Pass it to ForModel to check holds without any excuse.
 func OwnEnd(h *index.Hold) time.Duration { return h.To }
 
-// Conflict returns nil if the holds are linearizable for the model m. Otherwise it returns a
-// minimal subset of the holds that is not linearizable, in their original order. The last argument
-// is passed to ForModel. The errors are those of model.Conflict.
+// Conflict returns nil if the holds are linearizable for m, that is, if a correct lock of the kind
+// that m describes could have granted them all. Otherwise it returns a minimal subset of the holds
+// that is not linearizable, in their original order. The last argument is passed to ForModel. The
+// errors are those of model.Conflict.
 func (p *Pass) Conflict(
 	m model.Lock, holds []*index.Hold, end func(*index.Hold) time.Duration,
 ) (conflict []*index.Hold, err error) {
@@ -113,8 +115,9 @@ func (t *Timeline) Overlap(conflict []*index.Hold) verdict.Symptom {
 func (t *Timeline) howBegan(h *index.Hold) string {
 	e := &t.Index.Events[h.Began]
 	if e.Time() != h.From {
-		// No event marks the start of this hold. A rule of the checker has derived it from an earlier
-		// hold, for example to cover the time in which a write lock is downgraded to a read lock.
+		// No event marks the start of this hold, because package safety has made the hold up to
+		// continue an earlier one. For example, it adds a hold for the time in which a write lock is
+		// being downgraded to a read lock.
 		return "still held it"
 	}
 	phrases := map[history.Op]string{
@@ -125,9 +128,9 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 }
 
 // Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
-// that lock. The result "cases" counts the acquires that were in progress while the model m had no
-// free permit for them. The result "excess" counts the acquires that were granted while it had
-// none.
+// that lock. The first result counts the acquires that were in progress while those holds left none
+// of the m.Permits permits free for them. The second result counts the acquires that were granted
+// at such a time.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
 	// The array "all" has the holds of all clients together, and "own" has the same holds by
 	// client. Both are indexed by history.Mode.
@@ -135,7 +138,8 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 	own := [2]index.ClientIntervals{{}, {}}
 	for _, h := range holds {
 		if h.To > h.From {
-			// A hold does not include its end, but the intervals of a set do. So subtract 1ns.
+			// A hold does not include its end time, but an interval in an IntervalSet does. So subtract
+			// 1ns.
 			all[h.Mode].Add(h.From, h.To-1)
 			own[h.Mode].Of(h.Client).Add(h.From, h.To-1)
 		}
@@ -157,7 +161,7 @@ func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hol
 		// All shared holds together take one permit.
 		return count(history.Exclusive)+min(1, count(history.Shared)) >= m.Permits
 	}
-	// count adds a case if an acquire that lasted for [from, to) found no permit.
+	// The function "count" adds a case if an acquire that lasted for [from, to) found no permit.
 	count := func(client int, mode history.Mode, from, to time.Duration) {
 		// With one permit, the acquire found no permit if a conflicting hold overlaps any part of the
 		// call. That test would be wrong for a semaphore, because it would add up holds that follow

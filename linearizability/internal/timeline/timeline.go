@@ -19,8 +19,13 @@
 // pause of the holder excuses the loss of its lease. The code stores an excuse as the time
 // from which it applies.
 //
-// The time limits are fields of [limits.Timing]. For example, Expiry is how long a takeover may
-// need, and a fault that is shorter than Brief should not cost a holder its lease.
+// The time limits are fields of [limits.Timing], which a Timeline embeds. For example, the field
+// Expiry is how long a takeover may need. The field Brief is the length below which a fault should
+// not cost a holder its lease.
+//
+// Some libraries tie all leases of a client to one session, which the client keeps alive at the
+// server with heartbeats. The leases then end when the session does. Profile.Session marks such a
+// library.
 package timeline
 
 import (
@@ -50,8 +55,9 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that the script of a probe made. It is empty for other histories.
 	Calls []*index.Call
-	// Faults has the faults of a probe, and is empty for other histories. They include the crash of a
-	// library's client (OpCrash), but not the crash of a replica, which is recorded as an exit.
+	// Faults has the faults of a probe, and is empty for other histories. If the subject is a
+	// library, the crash of a client (OpCrash) is in this list. The crash of a replica is not,
+	// because the history records it as an exit (OpExit).
 	Faults []Fault
 
 	// requests has, for each client, the events that record its requests to the server. It is nil
@@ -87,10 +93,10 @@ func (t *Timeline) readProbe() {
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
 		e := &t.Index.Events[i]
-		// An OpClaim is a replica's write of the lock's record, and has nothing to do with the claim of
-		// a task. If the write succeeded and has no TTL, it released the lock. Each write is already
-		// recorded as an OpRequest, but that event does not show a release. So add the OpClaim of a
-		// release too, from which the rules can tell that the lease has ended.
+		// An OpClaim records that a replica wrote the lock's record. It has nothing to do with the
+		// claim of a task. If the write succeeded and has no TTL, it released the lock. The rules need
+		// to know that, but the OpRequest event of the same write does not show it. So for a release,
+		// add the OpClaim to the requests as well.
 		releases := e.Op == history.OpClaim && e.Phase == history.OK && e.TTL == 0
 		if e.Op == history.OpRequest || releases {
 			t.requests[e.Client] = append(t.requests[e.Client], e)
@@ -118,9 +124,10 @@ func (t *Timeline) readWork() {
 	}
 }
 
-// WithStalls returns a copy of t in which the recorded stalls of the host extend every time limit.
-// It builds a new index, because package linearizability builds the original index without the
-// stalls.
+// WithStalls returns a copy of t whose Index knows the recorded stalls of the host. Index.Deadline,
+// which computes when a time limit ends, then does not count the time in which the host stalled.
+// WithStalls has to build a new index, because package linearizability leaves the stalls out when
+// it builds the original one.
 func (t *Timeline) WithStalls() *Timeline {
 	p := t.Params
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
@@ -177,8 +184,8 @@ func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
-// A Rule checks a part of the default invariants, which apply whatever a lock promises.
-// docs/reference/checker.md specifies them.
+// A Rule is one check of a property. The rules apply whatever a lock promises.
+// docs/reference/checker.md specifies them, and calls them the default invariants.
 type Rule struct {
 	// Property is the name of the property under which the rule's symptoms are reported.
 	Property string
@@ -194,8 +201,8 @@ type Rule struct {
 //   - The first pass ignores all stalls.
 //   - If that finds a symptom, another pass allows for the recorded stalls, to see whether they
 //     explain the symptom.
-//   - Further passes assume other contracts, to see whether the subject has only failed to declare
-//     what kind of lock it is.
+//   - Further passes assume other contracts. For example, a subject declares no kind of lease, and
+//     breaks a rule. If it would pass with a fixed lease, the report suggests declaring one.
 type Pass struct {
 	*Timeline
 	// Context can cancel Porcupine's search for a legal order of the holds.
@@ -225,7 +232,7 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 }
 
 // Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
-// server. Any spans that are passed in count as additional stalls of the host.
+// server. The spans in the parameter "further" count as additional stalls of the host.
 func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
 	p := t.Strictly(ctx)
 	for _, s := range t.Stalls {
@@ -277,8 +284,9 @@ func (p *Pass) Exceeds(from, to, bound time.Duration, gaps ...index.Span) bool {
 	return p.Running(from, to, gaps...) > bound
 }
 
-// Exempts returns the argument "exempt". If that is true, Exempts also counts one case in p.Tally as
-// exempt for the reason "why". A rule can thus test for an exemption and count it in one condition.
+// Exempts returns its first argument. If that is true, Exempts also counts one exempt case in
+// p.Tally, under the reason given by the second argument. A rule can thus test for an exemption and
+// count it in one condition.
 func (p *Pass) Exempts(exempt bool, why index.Exemption) bool {
 	if exempt {
 		p.Tally.Count(why)
