@@ -21,7 +21,8 @@ var terminationRules = []timeline.Rule{
 	{Property: verdict.CallReturns, Check: requestsEnd},
 }
 
-// callReturns checks that each call returns within p.CallLimit, once the faults have healed.
+// callReturns checks that each call returns within the time limit p.CallLimit. If there were faults,
+// that time counts from when they have healed.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		open := index.Span{From: k.From, To: min(k.To, p.End)}
@@ -44,8 +45,8 @@ func callReturns(p *timeline.Pass) {
 }
 
 // callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the
-// end of the lease explains the error. It also checks that a blocking acquire waits before it gives
-// up.
+// end of the caller's lease explains the error. It also checks that a blocking acquire does not give
+// up at once when the lock is held.
 func callSucceeds(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
@@ -73,12 +74,13 @@ func callSucceeds(p *timeline.Pass) {
 }
 
 // disturbed reports whether a fault may explain an error of the call k. Even a fault that ended long
-// ago may do so, because it is unknown how long a client needs to reconnect.
+// before k may do so. For example, a fault breaks c0's connection, and c0 notices only at its next
+// call. There is no known limit on how long c0 then needs to reconnect.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
-		// k is a call on a grant, such as a release. The grant proves that the client has
-		// reconnected, so ignore the faults that were over before its acquire began.
+		// k is a call on a grant, such as a release. The client's connection worked when it got that
+		// grant, so ignore the faults that were over before the grant's acquire began.
 		since = g.Acquire.From
 	}
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
@@ -91,8 +93,8 @@ func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
-// out. Only the stalls in the last p.Period of the call count. A timeout before then cannot be the
-// cause, because the call would have failed sooner.
+// out. It looks only at the end of the call, for a length of p.Period (at least one ttl), because a
+// timeout before that would have made the call fail sooner.
 func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
 }
@@ -104,12 +106,12 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 		if h.Grant.ID != k.Grant {
 			return false
 		}
-		// The lease has ended if it was reported lost. It has also ended if, before k began, the
-		// hold ended or another client took the lock over.
+		// The lease has ended if the lock reported it lost. It has also ended if, before k began,
+		// the client knew that its hold was over, or another client took the lock over.
 		_, lost := p.LostAt(h)
 		ended := lost || h.Known < k.From || p.Takeover(h, h.From, k.From) != nil
-		// The lease may also have expired unnoticed. Or, if a client's threads share the lock, another
-		// thread may have released it.
+		// The lease may also have expired through no fault of the lock. And some locks belong to a
+		// whole client instead of one thread, so that another thread's release may have ended h.
 		return ended || p.UnavoidableExpiry(h) <= k.To || p.SharedWithThread(h)
 	})
 }
@@ -123,7 +125,7 @@ func ReplicaSucceeds(p *timeline.Pass) {
 		case e.Op == history.OpStart, e.Op == history.OpWork, e.Op == history.OpTask:
 			worked[e.Client] = e.Op != history.OpStart
 		case e.Op == history.OpExit && e.Phase == history.Info:
-			return // the replica was killed, which counts as the first fault
+			return // the replica was killed; that is a fault, so no later exit is checked
 		case e.Op != history.OpExit || len(p.Faults) > 0 && p.Faults[0].From <= at:
 			// Only exits before the first fault are checked.
 		case e.Phase == history.OK:

@@ -56,9 +56,10 @@ func Conflict(ctx context.Context, m Model, holds []*Hold) ([]*Hold, error) {
 }
 
 // withoutImpliedReports returns the holds without the redundant reports. A report is redundant if
-// its interval contains the interval of another report that names the same client: an instant that
-// explains the shorter report also explains the longer report. Dropping these reports matters
-// because porcupine may try every subset of the reports that are concurrent.
+// its interval contains the interval of another report that names the same client. For example, if
+// c0 had the lock at some instant between 2s and 3s, it also had the lock at some instant between 1s
+// and 4s. Dropping such reports saves time, because porcupine may try every subset of the reports
+// that are concurrent.
 func withoutImpliedReports(holds []*Hold) []*Hold {
 	reports, kept := partition(holds, Reported)
 	// Sort by end, and for equal ends put the shorter report first. When the loop reaches a report
@@ -77,12 +78,13 @@ func withoutImpliedReports(holds []*Hold) []*Hold {
 	return kept
 }
 
-// The function windows divides the holds into groups that porcupine can check separately. Each
-// window has up to windowSize consecutive holds, called its chunk. It also has the earlier holds
-// that may still affect the chunk.
+// The function "windows" divides the holds into windows, which are groups that porcupine can check
+// separately. Each window has up to windowSize consecutive holds, called its chunk. It also has the
+// earlier holds that may still affect the chunk.
 //
-// A conflict in a window is also a conflict among all holds, because leaving out a hold only leaves
-// the lock free for longer.
+// A conflict in a window is also a conflict among all holds. Leaving out a hold only leaves the lock
+// free for longer, which cannot make a grant illegal. It could make a report look wrong, so a window
+// keeps the holds that may explain its reports.
 func windows(holds []*Hold) (all [][]*Hold) {
 	holds = slices.SortedStableFunc(slices.Values(holds), byPosition)
 	chunks := slices.Collect(slices.Chunk(holds, windowSize))
@@ -94,7 +96,8 @@ func windows(holds []*Hold) (all [][]*Hold) {
 		begin = min(begin, chunk[0].position())
 		for _, h := range chunk {
 			if h.Kind == Reported {
-				// A hold that ended at any time in the report's interval may explain the report.
+				// A report is sorted by the end of its interval, but it may describe any instant of
+				// that interval. So the holders matter from the start of the interval.
 				begin = min(begin, h.Acquire.From)
 			}
 		}
@@ -110,9 +113,10 @@ func windows(holds []*Hold) (all [][]*Hold) {
 	return all
 }
 
-// position returns the time that decides to which window h belongs. A grant or a report uses the end
-// of its interval, when it has certainly taken effect. An indeterminate acquire uses the start,
-// because it may explain a report from then on.
+// position returns the time by which h is sorted, and so assigned to a window. For a grant or a
+// report, that is the end of h.Acquire, when it has certainly taken effect. For an indeterminate
+// acquire it is the start of h.Acquire, because the acquire must be sorted before every report that
+// it may explain.
 func (h *Hold) position() time.Duration {
 	if h.Kind == Indeterminate {
 		return h.Acquire.From
@@ -126,12 +130,12 @@ func byPosition(a, b *Hold) int {
 	return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.Kind, b.Kind))
 }
 
-// The function "lasting" returns the holds that still matter at the given time. These are the holds
-// that may last until then, and the last writer before that time. It never returns a report. Its
-// input must be sorted by position.
+// The function "lasting" returns the holds that still matter at the time "until". These are the
+// holds that may still have the lock then, and the last writer that was granted the lock before
+// then. It never returns a report. Its input must be sorted by position.
 func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
-	// The last writer that was granted before that time is always kept, because later tokens must
-	// exceed its token.
+	// Find that last writer. It is kept even if it has ended, because later tokens must exceed its
+	// token.
 	var writer *Hold
 	for _, h := range holds {
 		if h.Kind == Granted && !h.Shared && h.Acquire.To < until {
@@ -139,9 +143,9 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 		}
 	}
 	for _, h := range holds {
-		// The writer has replaced h if h was granted before the writer began its acquire, and h may
-		// have ended by the given time. h is then over, even if its latest possible end (h.End.To) is
-		// later.
+		// A hold may have no known end, for example because its client crashed. It would then be
+		// carried into every later window. So count h as over if the writer acquired the lock after
+		// h did, and h may have ended before the time "until".
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {
@@ -165,8 +169,8 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 		return nil, nil
 	}
 	// Choose the suspects, which are the holds among which to look for a conflict. They are either
-	// the grants or the reports, and never both. Shrinking drops suspects, and dropping a grant
-	// could make a correct report look wrong.
+	// the grants or the reports, and never both, because shrinking drops suspects. If it dropped
+	// c0's grant and kept a correct report that names c0, the report would look wrong.
 	suspects, rest := partition(holds, Granted)
 	if len(rest) > 0 && s.check(suspects) == porcupine.Ok {
 		// The grants alone are linearizable, so blame the reports. The other holds ("rest") stay in
@@ -177,7 +181,8 @@ func (s *search) conflict(holds []*Hold) ([]*Hold, error) {
 		rest = nil
 	}
 	needed := s.shrink(suspects, rest)
-	// The method shrink goes on when porcupine cannot decide, so its result may not be a conflict.
+	// The method shrink treats a check that porcupine cannot decide as failed. So confirm that the
+	// holds that it returns really are a conflict.
 	if s.check(slices.Concat(rest, needed)) != porcupine.Illegal {
 		return nil, cmp.Or(s.ctx.Err(), ErrTooHard)
 	}
@@ -247,8 +252,8 @@ func withoutTies(ops []porcupine.Operation) []porcupine.Operation {
 	var all []endpoint
 	for i := range ops {
 		turn := ops[i].Input.(step).turn
-		// An operation that comes first or last returns before the next one is called, so that
-		// porcupine cannot reorder the two.
+		// If the turn is "first" or "last", give the call and the return consecutive ranks. The
+		// operation then overlaps no other operation of its instant, so porcupine cannot reorder it.
 		call, ret := 2*i, 2*i+1
 		if turn == anyTurn {
 			// These operations must stay concurrent, so put all their calls before all their
@@ -287,7 +292,8 @@ func (s *search) limited(spec porcupine.Model, operations int) (_ porcupine.Mode
 		if exhausted() {
 			return false, state
 		}
-		// The state of a nondeterministic model is a set of states, and each of them takes a step.
+		// Lease is a nondeterministic model: a step may have several outcomes. Porcupine then keeps
+		// a slice of all possible states and applies the step to each, so charge for each.
 		states, _ := state.([]any)
 		s.left -= cost * max(1, len(states))
 		return step(state, input, output)

@@ -1,25 +1,28 @@
-// Package model defines how a correct lock behaves when its operations happen one at a time. It
-// asks porcupine (github.com/anishathalye/porcupine), a linearizability checker, whether the
-// recorded behavior of a real lock fits that definition.
+// Package model defines how a correct lock behaves when its operations happen one at a time. It asks
+// porcupine (github.com/anishathalye/porcupine), a linearizability checker, whether the recorded
+// behavior of a real lock fits that definition.
 //
 // The input is a set of holds. A [Hold] is one client's possession of a lock, with an interval in
-// which it began and an interval in which it ended. The holds are linearizable if one instant can
-// be chosen in each interval so that the model allows the resulting order of operations. If they
-// are not, the few holds that show this are called a conflict. All times are true times: they count
-// from the start of the run, and do not depend on any client's clock.
-//
-// There are two models. [Lock] checks mutual exclusion. [Lease] also checks the responses in which
-// a lock names its holder. In both, a writer is an exclusive holder and a reader is a shared
-// holder, and a permit is room for one writer or for any number of readers. A semaphore has several
-// permits.
+// which it began and an interval in which it ended. The holds are linearizable if one instant can be
+// chosen in each interval so that a correct lock allows the resulting order of operations. If they
+// are not linearizable, a few of them are usually enough to show it. Those few are called a
+// conflict. All times are true times: they count from the start of the run, and do not depend on any
+// client's clock.
 //
 // In this package, a model is a definition of a correct lock, and a step is one operation on a
-// model, such as the acquire or the end of a hold. A report is a response that names a client as
-// the holder. An indeterminate acquire is one whose outcome is unknown. Reports and indeterminate
-// acquires are represented as holds too; see [HoldKind].
+// model, such as the acquire or the end of a hold.
+//
+// There are two models. [Lock] checks mutual exclusion. [Lease] also checks reports. A report is a
+// response that names a client as the holder, such as "refused, c0 has the lock". In both models, a
+// writer is an exclusive holder and a reader is a shared holder, and a permit is room for one writer
+// or for any number of readers. A semaphore has several permits.
+//
+// An indeterminate acquire is one whose outcome is unknown, for example because its reply was lost.
+// Reports and indeterminate acquires are represented as holds too; see [HoldKind]. A hold or an
+// acquire explains a report if it gives the named client the lock at the time of the report.
 //
 // The package knows nothing about histories, faults or promises. Its callers turn those into holds.
-// Begin with [Hold] and [Lock], and then read [Conflict], which runs the search.
+// Begin with [Hold] and [Lock], and then read [Conflict], which runs porcupine.
 package model
 
 import (
@@ -60,11 +63,12 @@ type Hold struct {
 	// Reacquired means that the acquire may have returned a lease that the client already had. The
 	// hold may then repeat that lease's token instead of having a greater token.
 	Reacquired bool
-	// Gap is a part of End in which the hold cannot have ended. There is no gap unless Gap.From is
-	// before Gap.To. Only [Lease] uses Gap.
+	// Gap is a part of the interval End in which the hold cannot have ended. There is no gap unless
+	// Gap.From is before Gap.To. Only [Lease] uses Gap.
 	//
-	// A gap arises when a release has an unknown outcome. Either the release ended the hold, at the
-	// latest at Gap.From, or the lease expired, at the earliest at Gap.To.
+	// For example, c0 sends a release and gets no reply. The request can reach the store only until
+	// 2s, and c0's lease cannot expire before 5s. So the hold ends either by 2s or from 5s on, and
+	// the gap is from 2s to 5s.
 	Gap Interval
 }
 
@@ -77,11 +81,12 @@ const (
 	// Granted means that an acquire succeeded.
 	Granted HoldKind = iota
 	// Indeterminate means that an acquire has an unknown outcome, for example because its reply was
-	// lost. If the acquire took effect, the hold may end at any time.
+	// lost. The client may never have had the lock. If it did get the lock, it may have lost it
+	// again at any time.
 	Indeterminate
-	// Reported means that a response, such as a refused acquire, named Client as the holder. Such a
-	// report is not a real hold. It says that Client had the lock at some instant in Acquire, so
-	// another hold of that client must explain the report.
+	// Reported means that a response, such as a refused acquire, named Hold.Client as the holder.
+	// Such a report is not a real hold. It says that this client had the lock at some instant in
+	// Hold.Acquire, which is true only if another hold of the client includes that instant.
 	Reported
 )
 
@@ -109,9 +114,10 @@ type step struct {
 // A turn is the place of a step among the steps at the same instant. It has nothing to do with a
 // client's turn in a random run.
 //
-// Porcupine would try simultaneous steps in every order, which is slow. Often one order is known to
-// be the most favorable to the lock, so that no other order needs to be tried. For example, if one
-// hold ends at the instant at which another begins, the end should come first. See withoutTies.
+// Porcupine would try simultaneous steps in every order, which is slow. Often only one order needs
+// to be tried, because no other order can be legal unless that one is. For example, if c0's hold
+// ends at the instant at which c1's begins, it is enough to try c0's end first. The function
+// withoutTies applies the turns.
 type turn int8
 
 const (
@@ -129,10 +135,10 @@ const (
 // operation returns the porcupine operation for a step of h that takes effect at some instant in
 // the given interval.
 func operation(verb string, h *Hold, during Interval, turn turn) porcupine.Operation {
-	// Ignore the given turn in two cases:
-	//   - The hold may have ended by the time of its grant. Its acquire and its end may then be at the
-	//     same instant, and the turn "first" could put the end before the acquire.
-	//   - The interval is longer than an instant. A turn orders only the steps at one instant.
+	// Let porcupine try every order in two cases:
+	//   - A granted hold may end as early as it begins. Its acquire and its end may then be at the
+	//     same instant, and a fixed order could put the end before the acquire, which is illegal.
+	//   - The step's interval is longer than an instant. Turns order only steps at one instant.
 	if h.Kind == Granted && h.End.From <= h.Acquire.To || during.From < during.To {
 		turn = anyTurn
 	}

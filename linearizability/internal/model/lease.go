@@ -10,12 +10,13 @@ import (
 // Lease is the model of a lease lock with one permit. Besides the grants, it checks reports:
 // responses that name a client as the holder (see [Reported]).
 //
-// The time of two kinds of events can be very uncertain. A hold may end at any time in a long
-// interval, for example if its holder crashed. And an indeterminate acquire, whose outcome is
-// unknown, may take effect at any time in a long interval. Trying each of these times would take
-// porcupine exponentially long, so the model postpones both decisions. A hold that may have ended
-// keeps the lock until another hold needs the lock. An indeterminate acquire takes effect only when
-// a report cannot be explained without it.
+// A hold may end at any time in a long interval, for example if its holder crashed. Likewise, an
+// indeterminate acquire may take effect at any time in a long interval, or never. Trying all of
+// these times would take porcupine exponentially long, so the model decides as late as it can:
+//
+//   - A hold that may have ended keeps the lock until another hold takes the lock, or until the
+//     interval in which it must end is over.
+//   - An indeterminate acquire takes effect only at a report that names its client.
 type Lease struct {
 	// Tokens requires the fencing tokens to rise in the order of the holds, as Lock.Tokens does.
 	Tokens bool
@@ -27,8 +28,8 @@ type Lease struct {
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
-	// lapses marks the start of Hold.Gap. After a release with an unknown outcome, the gap is the
-	// time in which the hold cannot end: it is too late for the release to take effect, and too
+	// The verb "lapses" marks the start of Hold.Gap. A hold may have a gap if its release got no
+	// reply. In the gap the hold cannot end: it is too late for the release to take effect, and too
 	// early for the lease to expire.
 	lapses = "is released by now or not at all"
 	// expires marks the end of Hold.Gap. From then on, the lease may expire.
@@ -45,22 +46,24 @@ const (
 // of an event in a history.
 type phase uint8
 
-// The phases. The first three are for holds that have the lock, and entry.holds relies on that
-// order.
+// The phases. In the first three, the hold counts as having the lock. They must come first, because
+// the method entry.holds compares phases by their order.
 const (
 	// certain means that the hold has the lock and cannot have ended.
 	certain phase = iota
 	// endable means that the hold may have ended. It keeps the lock until another hold needs the
 	// lock.
 	endable
-	// "lapsed" means that the hold is in its Gap. Either its release worked, or the hold lasts
-	// until the end of the gap. If another hold takes the lock, the release must have worked. If a
-	// report shows that this hold still has the lock, its phase becomes "certain" again.
+	// "lapsed" means that the hold is in its Gap. Either its release took effect before the gap, or
+	// the hold lasts at least until the end of the gap. The next steps may show which. If another
+	// hold takes the lock, the release took effect. If a report names this hold's client, the
+	// release may have had no effect, and the phase becomes "certain" again.
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
-	// possible means that the time for an indeterminate acquire to take effect is over. The acquire
-	// may have taken effect unnoticed, so it can still explain a later report.
+	// "possible" means that the time for an indeterminate acquire to take effect is over, and no
+	// report has shown that it did. It may have taken the lock all the same, so it can still explain
+	// a later report.
 	possible
 )
 
@@ -81,8 +84,9 @@ type leaseState struct {
 	issued  int // how many holds with a known token have been acquired
 }
 
-// "step" returns the states that can follow s after op, or nil if op is not allowed in s. Only a
-// report can lead to more than one state. The argument "earlier" is the result of earlierTokens.
+// The method "step" returns the states that can follow s after the step op, or nil if op is not
+// allowed in s. Only a report can lead to more than one state. The map "earlier", from
+// earlierTokens, says for each hold how many holds with known tokens must be acquired before it.
 func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	h := op.Hold
 	switch op.verb {
@@ -108,8 +112,9 @@ func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 	case mayAcquire:
 		s = s.with(h, pending)
 	case settles:
-		// If a conflicting hold certainly has the lock now, the acquire either failed or has lost
-		// the lock again, so it cannot explain any later report.
+		// This is the last moment at which the indeterminate acquire h can take effect. If a hold
+		// that excludes h certainly has the lock now, h either failed or has lost the lock again. So
+		// drop h, which cannot explain any later report.
 		if s.blocks(h) {
 			s = s.without(func(e entry) bool { return e == entry{h, pending} })
 		}
@@ -121,8 +126,9 @@ func (m Lease) step(s leaseState, op step, earlier map[*Hold]int) []leaseState {
 }
 
 // acquire returns the state in which h has taken the lock and is in the given phase, or nil if h
-// cannot take the lock. The holds that h excludes are dropped, because they must have ended.
-// Pending acquires stay, because they may still take effect after h.
+// cannot take the lock. It drops the holds that h excludes, because they must have ended if h has
+// the lock. But it keeps the acquires in the phase "pending", because they may still take effect
+// after h.
 func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 	legal := true
 	if m.Tokens {
@@ -141,13 +147,14 @@ func (m Lease) acquire(s leaseState, h *Hold, as phase) []leaseState {
 // nil if nothing explains the response. Either a hold of the client has the lock already, or one of
 // the client's indeterminate acquires takes the lock now.
 func (m Lease) report(s leaseState, client int) (states []leaseState) {
-	first := map[bool]*Hold{} // the indeterminate acquire that ends first, keyed by Hold.Shared
+	first := map[bool]*Hold{} // by Hold.Shared: the indeterminate acquire whose interval ends first
 	for _, e := range s.entries {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			// Explain the report by e, which then still has the lock. So no conflicting acquire has
-			// taken effect unnoticed: drop such acquires, which are in the phase "possible".
+			// Explain the report by e, which then still has the lock. An indeterminate acquire that
+			// excludes e cannot have the lock as well. So drop such acquires if it is too late for
+			// them to take effect, which is what the phase "possible" means.
 			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
 			// If e is in its gap, the report also shows that e's release did not work.
 			next = next.change(e.Hold, lapsed, certain)
@@ -161,9 +168,9 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 			first[e.Shared] = e.Hold
 		}
 	}
-	// The client may have several indeterminate acquires. In each mode, shared and exclusive, try
-	// only the acquire whose interval ends first. That is the best choice, because the other
-	// acquires remain available for longer to explain later reports.
+	// Now explain the report by an indeterminate acquire. If the client has several of the same
+	// mode, shared or exclusive, try only the one whose interval ends first. That is the best
+	// choice, because the others remain available for longer to explain later reports.
 	for _, shared := range []bool{true, false} {
 		if h := first[shared]; h != nil {
 			states = append(states, m.acquire(s, h, endable)...)
@@ -225,8 +232,9 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 			smaller = i
 			hasWriter = false
 		}
-		// Find the last writer whose token is smaller than h's. A reader must follow that writer,
-		// and every hold whose token is not greater than that writer's.
+		// A reader must follow the last writer with a smaller token, and so also the holds that come
+		// before that writer. It need not follow the readers since then, because readers may be
+		// acquired in any order.
 		earlier[h] = upToWriter
 		if !h.Shared {
 			// A writer must follow all holds with a smaller token.
@@ -237,9 +245,10 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 	return earlier
 }
 
-// leaseOperations returns the operations that stand for h in the Lease model. At the same instant,
-// a step that makes something possible, such as mayEnd, comes first. A step that makes something
-// impossible, such as settles, comes last. That order is the most favorable to the lock.
+// leaseOperations returns the operations that stand for h in the Lease model. Among steps at the
+// same instant, a step that makes something possible, such as mayEnd, comes first. A step that makes
+// something impossible, such as settles, comes last. That order allows the most, so porcupine need
+// not try any other.
 func (h *Hold) leaseOperations() []porcupine.Operation {
 	switch h.Kind {
 	case Reported:
@@ -252,8 +261,8 @@ func (h *Hold) leaseOperations() []porcupine.Operation {
 	}
 	ops := []porcupine.Operation{
 		operation(acquires, h, h.Acquire, anyTurn),
-		// The step mayEnd must follow the acquire, so its interval reaches at least to
-		// h.Acquire.To.
+		// The step mayEnd belongs at h.End.From, but it is legal only after the acquire. The acquire
+		// may take effect later than that, so extend the interval to h.Acquire.To.
 		operation(mayEnd, h, Interval{h.End.From, max(h.End.From, h.Acquire.To)}, first),
 		operation(ends, h, At(h.End.To), last),
 	}

@@ -24,10 +24,11 @@ func (t tokenState) after(h *Hold) (next tokenState, legal bool) {
 		// for later holds.
 		token = floor + 1
 	}
-	// If the floor is the token of a writer that is another client, h cannot claim it as its own.
+	// ofOtherWriter is true if the floor is the token of a writer of another client.
 	ofOtherWriter := floor == t.ofWriter && h.Client != t.writer
-	// As an exception, a client that acquires its own lease again may keep its token. That token
-	// then equals the floor.
+	// As an exception, a client that acquires its own lease again may get the same token again. That
+	// token then equals the floor. It must not be the token of another client's writer, because that
+	// lease is not the client's own.
 	kept := h.Reacquired && token == floor && !ofOtherWriter
 	t.greatest = max(t.greatest, token)
 	if !h.Shared {

@@ -16,16 +16,18 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// validAnswers checks the answers to queries of a lease's validity (history.OpAsk). A lease must
-// answer "valid" during its hold, and "not valid" afterwards:
+// validAnswers checks what a lease answers when its holder asks whether it is still valid
+// (history.OpAsk). It must answer "valid" during the hold, and "not valid" afterwards. So both of
+// these answers are wrong:
 //
 //	hold     |==================|
-//	answer        not valid         valid        both are wrong
+//	answer        "not valid"        "valid"
 //
-// The history ends a hold when the holder is notified, which may be up to NoticeSlack after the
-// lease really ended. So "not valid" is also accepted in the last NoticeSlack of a hold.
+// A hold lasts until the holder is told that its lease has ended, and that notice may come up to
+// NoticeSlack late. So "not valid" is also accepted in the last NoticeSlack of a hold.
 //
-// With the promise Exact, the remaining time that a valid lease reports is checked too.
+// An answer of "valid" includes how long the lease will last. If the lock promises Exact, that
+// remaining time is checked too.
 func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	asked := 0
 	// For each grant ID, keep the latest event of a renewal so far, be it an invoke or a result.
@@ -49,14 +51,16 @@ func (x *checker) validAnswers(p *history.Params) verdict.Property {
 	if asked == 0 {
 		return notApplicable("no lease was queried for its validity")
 	}
-	// Every answer counts as judged, unless checkInvalid has counted it as exempt.
+	// Tally the answers that were judged. These are all answers except those that checkInvalid has
+	// already tallied as exempt.
 	x.tally[index.NotExempt] = asked - x.tally[index.ExemptCutShort] - x.tally[index.ExemptStalled]
 	return x.result(first, "%s about the validity of a lease, none wrong", humanize.Counted(asked, "answer"))
 }
 
 // wrongAnswer records a violation for event i, which is a wrong answer to a query of a lease's
-// validity. "cause" is the event that contradicts the answer, or -1. "size" is the time by which the
-// answer is wrong. "format" and "args" complete the sentence "the lease said that it is ...".
+// validity. The parameter "cause" is the event that contradicts the answer, or -1. The parameter
+// "size" is the time by which the answer is wrong. The format and its arguments complete the
+// sentence "the lease said that it is ...".
 func (x *checker) wrongAnswer(i, cause int, size time.Duration, format string, args ...any) {
 	e := &x.Events[i]
 	x.violate(e.Lock, e.Time(), size, []int{x.ByGrant[e.Grant].Acquire.Ended, cause, i},
@@ -95,8 +99,9 @@ func (x *checker) checkValid(i int, holds []*index.Hold) (wrong bool) {
 }
 
 // checkInvalid checks event i, a query that was answered with "not valid", against the holds of its
-// grant. It records a violation if a hold had begun before the query, and went on for more than
-// slack after the answer. Time in which the client was paused does not count.
+// grant. It records a violation if a hold had begun before the query, and went on after the answer
+// for longer than the duration "slack". Time in which the client was paused does not count toward
+// that duration.
 func (x *checker) checkInvalid(i int, holds []*index.Hold, slack time.Duration) {
 	e := &x.Events[i]
 	for _, h := range holds {
@@ -126,12 +131,14 @@ func (x *checker) checkRemaining(i int, renewal *history.Event, p *history.Param
 	last := cmp.Or(renewal, x.ByGrant[e.Grant].Acquire.Result)
 	// A new or just renewed lease lasts for at most one ttl, plus margins such as for clock drift.
 	limit := limits.LongestOwnLease(p)
-	// Subtract the time since the last renewal, or else the acquire, returned. Subtract nothing while
-	// a renewal is in flight, because that renewal may have extended the lease just now.
+	// Subtract the time that has passed since the last renewal returned, or since the acquire
+	// returned if there was no renewal. Subtract nothing while a renewal is in progress, because it
+	// may have extended the lease just now.
 	if last.Phase != history.Invoke {
 		limit -= e.Earliest() - last.Time()
 	}
-	// An answer of 1 ns is never too long, because it means "valid for an unknown time".
+	// A lease that is valid but does not know for how long is recorded with a remaining time of 1
+	// ns. So always accept that value.
 	if e.TTL > max(limit, 1) {
 		x.wrongAnswer(i, -1, e.TTL-limit, "valid for %s, which should be at most %s: it was last extended no later than %s",
 			index.Text(e.TTL), index.Text(limit), index.Text(last.Time()))
@@ -172,8 +179,9 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 			// The call only returned an error, which a fault may have caused.
 			x.tally.Count(index.ExemptDisturbed)
 		case ret.Requests == 0:
-			// The call only returned an error, which a slow server may have caused. The executor leaves
-			// out the count of a call's requests if the server was slow; see checker.measured.
+			// The call only returned an error, which a slow server may have caused. The executor
+			// marks a call during which the server was slow by recording 0 as its number of
+			// requests.
 			x.tally.Count(index.ExemptNotMeasured)
 		}
 		if wrong != "" {
@@ -187,22 +195,23 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 	return x.result(first, "%s about the holder of a lock, none wrong", humanize.Counted(checked, "answer"))
 }
 
-// checkWaitLimit checks the reason that the call k gave for failing. There are two rules:
+// checkWaitLimit checks the reason that the call k gave for failing. The wait limit of an acquire is
+// the time after which its caller gives up. There are two rules:
 //
 //   - An acquire must not report a timeout before its wait limit has passed.
-//   - If an acquire reached its limit while another client held the lock all the time, it must
-//     report the lock as held.
+//   - If an acquire reached its wait limit while another client held the lock all the time, it
+//     must report the lock as held.
 //
-// The result "wrong" describes the mistake, and is "" if there is none. "proof" is the event of the
-// grant that contradicts the answer, or -1.
+// The result "wrong" describes the mistake, and is "" if there is none. The result "proof" is the
+// event of the grant that contradicts the answer, or -1.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// Decide whether k has reported the lock as held. Normally the acquire must also have failed
-	// definitely. An unknown outcome is accepted only if some client was disturbed during the call.
+	// To report the lock as held, k must say so, and must also say that it definitely failed. It may
+	// instead leave its outcome in doubt only if some client was disturbed during the call.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
-	// An acquire must have seen the holder if it sent requests, was not very short, and was
-	// undisturbed.
+	// An acquire can be expected to know that the lock is held only if it sent requests, waited long
+	// enough for a reply, and was undisturbed.
 	sawHolder := ret.Requests > 0 && k.To-k.From >= limits.WaitToSeeHolder(p.TTL) &&
 		undisturbed(disturbances, k.Client, k.From, k.To)
 	switch {
@@ -211,12 +220,15 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 	case !limited || reported || !sawHolder:
 		return "", -1
 	case slowLink(p, k.Client), p.Reconnect > cmp.Or(p.Promises.MaxRoundTrip, history.Forever):
-		// An acquire can report a definite failure only after it has undone its writes to the store.
-		// On a slow network, it may have had no time for that.
+		// An acquire may have written to the store, for example to join the queue of waiters. It can
+		// report a definite failure only after it has undone those writes. If its requests or its
+		// reconnects are slower than the lock promises to cope with, it may have had no time for
+		// that.
 		return "", -1
 	}
 	l := x.ByName[k.Lock]
-	// Look for a grant that kept k out from well before the call until the call returned.
+	// Look for a grant that kept k out until k returned. The grant must have begun well before k
+	// did, because k's client may not yet have heard of a more recent grant.
 	g := x.heldThroughout(l, l.GrantsBefore(k.From), k.From-limits.HeldBeforeWait(p.TTL), k.To)
 	if g != nil && g.Mode.Excludes(k.Mode) {
 		return fmt.Sprintf("reached its wait limit and did not report that c%d held the lock throughout (grant %d)%s",
@@ -226,9 +238,9 @@ func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval,
 }
 
 // heldThroughout returns a grant that certainly held l during all of [from, to], or nil if it finds
-// none. "known" is the number of grants of l that had returned when the call under test began. Only
-// the last four of those grants are examined. Overlooking an older grant may hide a violation, but
-// cannot invent one.
+// none. The caller is checking the answer of some call, and the parameter "known" is the number of
+// grants of l that had returned when that call began. Only the last four of those grants are
+// examined. Overlooking an older grant may hide a violation, but cannot invent one.
 func (x *checker) heldThroughout(l *index.Lock, known int, from, to time.Duration) *index.Grant {
 	for _, g := range l.Grants[max(0, known-4):known] {
 		if g.LastHold().From < from && g.LastHold().To > to && to < g.Expiry {
@@ -266,7 +278,8 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 		// An inspect with an unknown outcome gave no answer.
 		return "", -1
 	case refused && ret.Holder == nil && x.mayBeReserved(l, k.Began, k.To, p):
-		// A refusal without a holder means that the lock is free, but reserved for a waiter.
+		// The lock may be kept free for a waiter, and may then refuse others without naming a
+		// holder. But that answer is wrong if a client did hold the lock.
 		if g := x.heldThroughout(l, known, k.From, k.To); g != nil {
 			return fmt.Sprintf("named no holder, but c%d had held it since %s (grant %d)",
 				g.Client, index.Text(g.Acquire.To), g.ID), g.Acquire.Ended
@@ -285,11 +298,12 @@ func (x *checker) checkHolder(k *index.Call, disturbances []history.Interval, p 
 	return "", -1
 }
 
-// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. "known"
-// is the number of grants of l that had returned when that call began. The results are as for
-// checkHolder.
+// checkHolderToken checks the token in ret, the result of a refused acquire or an inspect. The
+// parameter "known" is the number of grants of l that had returned when that call began. The results
+// are as for checkHolder.
 func (x *checker) checkHolderToken(l *index.Lock, known int, ret *history.Event) (wrong string, proof int) {
-	// The token must not be less than that of the last grant before the call.
+	// Tokens only grow, so the reported token must not be less than that of the last grant before
+	// the call.
 	if known > 0 {
 		if g := l.Grants[known-1]; ret.Token < g.Token {
 			return fmt.Sprintf("reported token %d, but c%d had acquired it with token %d at %s (grant %d)",

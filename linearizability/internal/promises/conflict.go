@@ -14,22 +14,23 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// describeConflict returns the violation for a conflict on the lock l. The holds of the conflict
-// come from LeaseHolds. conflict[0] is the latest of them, and stands either for a grant or for a
-// response that named a holder.
+// describeConflict returns the violation for a conflict on the lock l. The parameter "conflict" has
+// some of the holds that LeaseHolds made for l, with the latest first. Either each of them stands
+// for a grant, or each stands for a response that named a holder.
 func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *history.Params) verdict.Property {
 	if conflict[0].Kind == model.Reported {
-		// The hold of l.Attempts[i] has the ID len(l.Grants)+i.
+		// LeaseHolds gives the hold of l.Attempts[i] the ID len(l.Grants)+i.
 		return x.wrongHolder(l, l.Attempts[conflict[0].ID-len(l.Grants)])
 	}
-	// Cite the acquire of every grant in the conflict.
+	// Collect the events that the violation will show: the acquire of every grant in the conflict.
 	var events []int
 	for _, h := range conflict {
 		g := l.Grants[h.ID]
 		events = append(events, g.Acquire.Began, g.Acquire.Ended)
 		if h != conflict[0] || len(conflict) == 1 {
-			// Also cite the renewals and the release that show how long the grant lasted. For the
-			// latest of several grants, only the start matters.
+			// Also show the renewals and the release, which tell how long the grant lasted. Leave
+			// them out for the latest of several grants, because that grant is wrong from its start,
+			// however long it lasted.
 			events = append(events, g.Renewal.Ended, g.Refusal.Ended, g.Release.Began)
 		}
 	}
@@ -40,9 +41,9 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property := verdict.Property{Verdict: verdict.Violation, Lock: l.Name, At: int64(g.Acquire.To), Events: events}
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
-	// Check the conflict again, ignoring fencing tokens. If the conflict disappears, the order of
-	// the tokens caused it, and the message says so. The message is the same if this check gives up
-	// with an error.
+	// Check the same holds again, ignoring fencing tokens. If that finds no conflict, the order of
+	// the tokens is to blame, and the message says so. A check that gives up with an error also
+	// counts as finding none.
 	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
@@ -52,7 +53,9 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 			g.Token, other.Client, other.Token, index.Text(other.Acquire.To), other.ID)
 	case len(conflict) == 2:
 		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
-		// Size is the overlap: for how long the other grant must have lasted after g was granted.
+		// Size is the overlap: for how long the other grant must have lasted after g was granted. A
+		// grant that never expires may have no end, so count at most until the end of the run, or
+		// until one ttl after the other grant was last extended if that is later.
 		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
 	default:
 		property.Detail += fmt.Sprintf(", which contradicts the responses about %d other grants", len(conflict)-1)
@@ -110,8 +113,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 	property.Detail = fmt.Sprintf("c%d was told between %s and %s that c%d holds %s, but c%d cannot have held it then",
 		t.Client, index.Text(t.From), index.Text(t.To), t.Holder(), l.Name, t.Holder())
 	events := []int{t.Began, t.Ended}
-	// Cite the last grant that the named client had received by then, and the release of that grant.
-	// "last" is the index of the event at which that grant was made, or -1.
+	// Add to the events the last grant that the named client had received when t returned, and the
+	// release of that grant. The variable "last" is the event at which that grant was made, or -1.
 	last := -1
 	for _, g := range slices.Backward(l.Grants) {
 		if g.Client != t.Holder() || g.Acquire.To > t.To {
@@ -125,8 +128,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		}
 		break
 	}
-	// Also cite the named client's last failed acquire since that grant, because the acquire may
-	// have left the client's name in the record.
+	// Also add the named client's last acquire since that grant that failed or is in doubt. It may
+	// be the cause of the wrong answer, by having left the client's name in the record.
 	for _, a := range slices.Backward(l.Attempts) {
 		between := a.Returned() && a.Ended > last && a.Ended < t.Ended
 		if between && a.Client == t.Holder() && a.Op == history.OpAcquire {

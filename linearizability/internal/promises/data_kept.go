@@ -26,8 +26,9 @@ type stored struct {
 type dataUse struct {
 	// The value that the holder read, or nil if the holder did not read the data.
 	found *stored
-	// changes are the values that the holder may have left in the store, oldest first. A change is
-	// uncertain at first, because the lock stores it only with a later write, such as a renewal.
+	// The field "changes" has the values that the holder may have left in the store, oldest first. A
+	// lock does not store a new value at once, but sends it with a later write, such as a renewal.
+	// So it may be unknown which of these values have reached the store.
 	changes []stored
 	// Whether changes[0] was definitely stored, and so has replaced all earlier values.
 	sure bool
@@ -42,9 +43,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 	reads := 0
 	uses := x.dataUses()
 	for _, l := range x.Locks {
-		// Put the grants in the order in which they held the lock: by epoch, and then by token. A
-		// new epoch begins at each tampering, which may reset the tokens and the data. Grants
-		// without tokens stay in the order in which their acquires returned.
+		// Put the grants in the order in which they held the lock, which is the order of their
+		// tokens. Tampering may reset the tokens, so sort first by epoch, the time between two
+		// tamperings. Grants without tokens stay in the order in which their acquires returned.
 		grants := slices.DeleteFunc(slices.Clone(l.Grants), func(g *index.Grant) bool { return uses[g.ID] == nil })
 		slices.SortStableFunc(grants, func(a, b *index.Grant) int {
 			return cmp.Or(l.Epoch(a.Acquire.To)-l.Epoch(b.Acquire.To), cmp.Compare(a.Token, b.Token))
@@ -79,8 +80,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 				}
 				possible = append(possible[:0], *use.found)
 			}
-			// Add the holder's changes. An unknown value stays unknown unless one of the changes was
-			// definitely stored.
+			// Add the holder's changes to the possible values. If one of them was definitely stored,
+			// the older values are no longer possible. If none was, and the value was unknown
+			// before, it stays unknown, because the store may still have that unknown value.
 			if use.sure {
 				possible = possible[:0]
 			}

@@ -13,12 +13,12 @@ import (
 )
 
 // checkDeadline judges and tallies one case in which a client had to do something within the time
-// limit d. The case lasted for the interval [from, to]. checkDeadline returns the deadline, and
-// whether the deadline was missed.
+// limit d. The client's time began at "from". At "to", the client had done it, or something else,
+// such as a crash, ended the case. checkDeadline returns the deadline, and whether the deadline was
+// missed.
 //
-// The argument "early" says how to tally the case if it ended within d. The caller sets it to
-// NotExempt if the client did what it had to. It sets it to ExemptCutShort if something else, such
-// as a crash, ended the case.
+// A case that ended within d is tallied under the value of the last parameter. Pass index.NotExempt
+// if the client did what it had to, and index.ExemptCutShort if something else ended the case.
 func (x *checker) checkDeadline(client int, from, to, d time.Duration, early index.Exemption) (due time.Duration, missed bool) {
 	if to-from <= d {
 		x.tally.Count(early)
@@ -35,9 +35,12 @@ func (x *checker) checkDeadline(client int, from, to, d time.Duration, early ind
 	return due, true
 }
 
-// disturbances returns the intervals in which a client was disturbed, sorted by start: its pauses,
-// the stalls of the host, and Params.Disturbed. If Params.Disturbed is empty, the history does not
-// say whom the faults hit, so all clients count as disturbed until one ttl after HealAt.
+// disturbances returns the intervals in which each client was disturbed, sorted by start. They are
+// the clients' pauses, the stalls of the host, and Params.Disturbed.
+//
+// If Params.Disturbed is empty, the history does not say whom the faults hit. All clients then count
+// as disturbed from the start until one ttl after HealAt. The extra ttl allows for the aftereffects
+// of a fault, such as a delayed request.
 func (x *checker) disturbances(p *history.Params) []history.Interval {
 	intervals := slices.Clone(x.Pauses)
 	if len(p.Disturbed) == 0 {
@@ -70,9 +73,9 @@ func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	return len(clients)
 }
 
-// roundTrips returns how long n requests in a row may take. Each takes the given round trip, and
-// the first also has to open a connection. It computes in floating point to avoid an overflow, and
-// returns at most history.Forever.
+// roundTrips returns how long n requests in a row may take. Each takes the time roundTrip, and the
+// first may also have to open a connection. The function computes in floating point to avoid an
+// overflow, and returns at most history.Forever.
 func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
 	if n == 0 {
 		return 0
@@ -80,9 +83,9 @@ func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration
 	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
 }
 
-// unmeasured returns ExemptNotMeasured if the duration of the call k says nothing about the lock,
-// because the server may have been slow (see measured). Otherwise it returns NotExempt, also for a
-// call that did not return.
+// unmeasured returns ExemptNotMeasured if the server may have been slow during the call k, so that
+// the lock cannot be blamed for how long k took (see checker.measured). Otherwise it returns
+// NotExempt, also for a call that did not return.
 func (x *checker) unmeasured(k *index.Call) index.Exemption {
 	if k.Returned() && !x.measured(k.Ended) {
 		return index.ExemptNotMeasured

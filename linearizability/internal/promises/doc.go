@@ -27,22 +27,23 @@
 //
 //   - A writer holds or requests a lock in exclusive mode, and a reader in shared mode. A downgrade
 //     turns a writer into a reader without freeing the lock in between.
-//   - A hold is an interval in which a client considers itself the holder. A grant has more than
-//     one hold only if its lease ended and then became valid again.
+//   - A hold is an interval in which a client considers itself the holder. A grant usually has
+//     one hold. It has more if its holder gave the lease up as lost, and then found it intact.
 //   - A wait is a blocking acquire, and a try is an acquire that does not wait. An inspect asks who
 //     holds a lock, without acquiring the lock.
 //   - A call is in doubt if its outcome is unknown: its requests may or may not take effect.
 //   - An attempt is a call that may tell something about a lock without being granted it. It is an
 //     acquire that failed or is in doubt, or an inspect that named a holder.
-//   - A revived attempt is a call that package index makes up. It stands for a delayed request of an
-//     acquire, which may take the lock after the acquire has returned (see [history.Cleanup]).
+//   - A revived attempt is a call that no client made. With some locks, a delayed request of an
+//     acquire may take the lock after the acquire has returned (see [history.Cleanup]). Package
+//     index represents such a request as a further acquire, which is in doubt.
 //   - A client is disturbed while it is paused, or while a fault may keep it from the store.
 //   - A fault has healed when it has ended. All faults have healed at the time Params.HealAt.
 //   - A client has a slow link if its round trip to the store, even without faults, is longer than
 //     the promised MaxRoundTrip.
 //   - Tampering is a change of a lock's record in the store by something other than a client.
 //   - A record is damaged from a tampering until the lock is granted to a writer whose acquire began
-//     after that tampering.
+//     after that tampering, and who has therefore written the record anew.
 //   - An epoch is the time from one tampering to the next.
 //
 // # Conventions

@@ -69,7 +69,8 @@ func (x *checker) describeEnd(event int) string {
 }
 
 // timeToEnqueue returns how long an undisturbed acquire of the client may need to join the queue of
-// waiters, or to leave the queue. It returns 0 if the client's round trip is unknown.
+// waiters. The same limit applies to leaving the queue. It returns 0 if the client's round trip is
+// unknown.
 func timeToEnqueue(p *history.Params, client int) time.Duration {
 	if client >= len(p.RoundTrips) {
 		return 0
@@ -78,7 +79,8 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 }
 
 // grantsToOthers counts the grants of k's lock to other clients, from the time "from" to the end of
-// the wait k. If k is a reader, grants to other readers count only up to readersUntil.
+// the wait k. If k is a reader, grants to other readers count only up to the time readersUntil. The
+// count is exact only if it exceeds the given limit, and may otherwise be too high.
 func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration, limit int) int {
 	lo, hi := x.ByName[k.Lock].GrantsIn(from, x.WaitsBefore(k))
 	if hi-lo <= limit {
@@ -88,9 +90,10 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 	}
 	n := 0
 	for _, g := range x.ByName[k.Lock].Grants[lo:hi] {
-		// A reader that polls needs some time to notice that it may share the lock. Any number of
-		// other readers may be granted the lock in that time, without delaying k. So the caller
-		// sets readersUntil to that long before the end of the wait.
+		// Suppose that k is a reader that polls, and the writer releases the lock. Until k's next
+		// poll, any number of other readers may be granted the lock, and none of them delays k. So
+		// the caller sets readersUntil to the end of the wait, minus the time that a hand-off may
+		// take.
 		if g.Client != k.Client && (g.Mode.Excludes(k.Mode) || g.Acquire.To <= readersUntil) {
 			n++
 		}
@@ -98,17 +101,17 @@ func (x *checker) grantsToOthers(k *index.Call, from, readersUntil time.Duration
 	return n
 }
 
-// fairness checks that an undisturbed waiter is not overtaken, that is, passed by an acquire that
-// began after the waiter had its place. Readers do not overtake each other, because they can hold
-// the lock together.
+// fairness checks that an undisturbed waiter is not overtaken. A waiter is overtaken if an acquire
+// that began after the waiter had its place in the queue is granted first. Readers do not overtake
+// each other, because they can hold the lock together.
 //
 //	c0  |======= holds =======|
 //	c1     |--------+--------waits--------------
 //	                ^ c1 has its place
 //	c2                |--waits--|====              wrong: c2 has overtaken c1
 //
-// With the promise StrictOrder, this rule applies to every acquire except a downgrade. With
-// FairAfter alone, it has the exceptions that overtakenAfterRelease lists.
+// The rule applies to a lock that promises FairAfter. If the lock also promises StrictOrder, only a
+// downgrade may pass a waiter. Otherwise there are the exceptions that overtakenAfterRelease lists.
 func (x *checker) fairness(p *history.Params) verdict.Property {
 	if p.Promises.FairAfter == 0 {
 		return notApplicable("not promised: waiters may be granted a lock in any order")
@@ -146,13 +149,14 @@ func (x *checker) fairness(p *history.Params) verdict.Property {
 	return x.result(worst, "%s, no waiter was overtaken", humanize.Counted(checked, "long wait"))
 }
 
-// placedBy returns the time by which the wait k has its place, if its client is undisturbed. An
-// acquire that begins at that time or later must not overtake k.
+// placedBy returns the time from which the wait k counts as having its place, if its client is
+// undisturbed. An acquire that begins at that time or later must not overtake k. The result allows
+// for the time that k needs to join the queue, and for a margin, normally the promised FairAfter.
 func placedBy(k *index.Call, p *history.Params) time.Duration {
 	at := k.From + timeToEnqueue(p, k.Client)
 	if p.Promises.StrictOrder && k.Client < len(p.RoundTrips) {
-		// StrictOrder applies as soon as the waiter has its place, without the margin FairAfter.
-		// Allow only NoticeSlack, by which even a client that is not paused may be late.
+		// StrictOrder promises the order as soon as the waiter has joined the queue. So the margin
+		// is only NoticeSlack, the time by which even a running client may be late.
 		return at + p.NoticeSlack
 	}
 	return at + p.Promises.FairAfter
@@ -194,8 +198,8 @@ func (x *checker) overtakenAtAll(
 //
 //   - A try may overtake. So may a blocking acquire whose time to wait has run out, because it may
 //     end with one last try.
-//   - A takeover may overtake. Each waiter may time the lease by itself, so the first waiter in the
-//     queue need not be the first to find the lease expired.
+//   - A takeover may overtake. For example, c1 and then c2 wait while the holder crashes. Each of
+//     them times the lease on its own clock, so c2 may be the first to find it expired.
 //   - A wait is exempt if more than one other client was disturbed during the wait, because a lock
 //     may reorder its queue after several waiters at the front have stopped responding.
 func (x *checker) overtakenAfterRelease(
@@ -216,8 +220,9 @@ func (x *checker) overtakenAfterRelease(
 		if g.Acquire.From < placed || !g.Mode.Excludes(k.Mode) {
 			continue
 		}
-		// g has passed k, which is allowed if g may have been a takeover. g was no takeover if it
-		// is a reader that joined another reader, or if the lock had been released.
+		// g has passed k, which is allowed if g may have been a takeover. It was no takeover if the
+		// lock had been released, or if g is a reader that joined the previous reader. The latter is
+		// so if both have the same token, or if the previous reader still held the lock.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		// Passing k is also allowed for a try, and for an acquire that had reached its wait limit.

@@ -15,21 +15,22 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// handOff checks that an undisturbed waiter is granted a free lock within the promised time
-// HandOff. After a release, that time counts from when the release returns:
+// handOff checks that an undisturbed waiter is granted a free lock within the promised time HandOff.
+// After a release, that time counts from when the release returns:
 //
 //	c0  |=======|-release-|
 //	c1       |-----waits--|<-- HandOff -->|    c1 must have the lock by here
 //
-// An acquire that its caller has given up may still have taken the lock. Its client, if undisturbed,
-// has one HandOff to free the lock again. Only then does the waiter's time limit begin:
+// The caller of an acquire may give up just as the store grants it the lock. Its client, if
+// undisturbed, then has the time HandOff to free the lock again. Only after that does the waiter's
+// time limit begin:
 //
 //	c0  |--acquire, given up--|<-- HandOff -->|
 //	c1       |-----waits----------------------|<-- HandOff -->|
 //
-// The check considers only times at which the lock was certainly free. The lock may be taken even
-// though no client considers itself the holder, for example after a lease that was not released.
-// freeTimes has the details.
+// The check considers only times at which the lock was certainly free; see freeTimes. It is not
+// enough that no client considers itself the holder. For example, if c0 crashes, its hold ends, but
+// its lease stays in the store.
 func (x *checker) handOff(p *history.Params) verdict.Property {
 	if p.Promises.HandOff == 0 {
 		return notApplicable("not promised: a free lock may be granted late")
@@ -37,9 +38,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// Leave the short stalls of the host out of f.faults, because they cannot make a request fail.
-		// The long stalls remain, as a part of p.Disturbed. (A history that records how many requests
-		// each call sent keeps all stalls.)
+		// Leave the short stalls of the host out of f.faults, because they cannot make a request
+		// fail. The long stalls remain, because p.Disturbed includes them. This is done only for a
+		// history that does not record how many requests each call sent.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -129,10 +130,10 @@ func (f *handOffChecker) checkWait(k *index.Call) index.Exemption {
 	return why
 }
 
-// deadWaiters returns the extra time that is allowed for a hand-off of the lock during [from, to].
-// That is the promised time DeadWaiters if a dead waiter may have been in the queue then, and
-// otherwise 0. A dead waiter is a queue entry whose client no longer maintains it, for example
-// because the client has crashed. The other waiters have to wait until the entry times out.
+// deadWaiters returns the extra time that is allowed for a hand-off of the lock during [from, to]. A
+// dead waiter is an entry in the queue of waiters that its client has left behind, for example by
+// crashing. The waiters behind it have to wait until it times out. So the result is the promised
+// time DeadWaiters if a dead waiter may have been in the queue during [from, to], and otherwise 0.
 func (f *handOffChecker) deadWaiters(lock string, from, to time.Duration) time.Duration {
 	if f.p.Promises.DeadWaiters == 0 {
 		return 0
@@ -159,8 +160,9 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 		if t.Op == history.OpAcquire {
 			taken = append(taken, f.mayHold(l, t))
 			if slowLink(f.p, t.Client) {
-				// A client with a slow link may take the lock and lose it again before it learns of the
-				// grant. So the lock may have been taken at any time during the call.
+				// The reply to a client with a slow link may take so long that the lease has ended
+				// by then. The acquire has then occupied the lock without returning a grant. So the
+				// lock may have been taken at any time during the call.
 				taken = append(taken, index.Span{From: t.From, To: t.Finished})
 			}
 		}
@@ -172,8 +174,9 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 	var free []index.Span
 	since := time.Duration(0)
 	if len(f.p.Disturbed) == 0 {
-		// The history does not say whom the faults hit, so the lock is not known to be free until
-		// well after the faults have healed.
+		// The history does not say whom the faults hit. Any client's delayed request may then have
+		// taken the lock unnoticed. So count the lock as free only once the faults have healed, and
+		// such a lease has had the time to expire.
 		since = f.p.HealAt + limits.QuietAfterHealing(f.p.TTL)
 	}
 	for _, t := range taken {
@@ -187,28 +190,29 @@ func (f *handOffChecker) freeTimes(l *index.Lock) []index.Span {
 
 // The method "held" returns the interval in which the grant l.Grants[k] may have occupied the lock.
 //
-// A grant that was not released occupies the lock until the next grant, and not only until its
-// lease expires. The reason is that a waiter may measure the ttl on its own clock, from when it
-// first saw the lease. So the waiter may rightly take over much later than the expiry.
+// A grant that was not released occupies the lock until a later writer is granted the lock, and not
+// only until its lease expires. For example, c0 crashes, and c1 begins to wait long after c0's lease
+// has expired. c1 may have no way to tell the age of that lease, and then has to watch it for a
+// whole ttl before it takes over. That wait is no slow hand-off.
 func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	g := l.Grants[k]
 	// The client may have taken the lock as soon as it sent its request, and have learned of the grant
 	// much later.
 	from := g.Sent
 	if f.responsive(g.Client, g.Sent, g.Acquire.Ended) && !slowLink(f.p, g.Client) {
-		// A client that gets prompt replies learns of its grant within f.limit. A waiter's time limit
-		// already allows for that delay, so the lock may count as free until the acquire returns.
+		// A client that gets prompt replies learns of its grant within f.limit. The time limit of a
+		// hand-off includes that delay, so the lock may count as free until the acquire returns.
 		from = g.Acquire.To
 	}
 	// A successful release frees the lock. But some locks report success even if the request did not
 	// reach the store (ReleaseProvesNothing). Their release counts only if no fault can have hit it.
 	freed := g.Release.Succeeded() &&
 		(f.p.Promises.Release != history.ReleaseProvesNothing || f.undisturbed(g.Client, g.Release.From, g.Release.ReturnedAt()))
-	// The release may not have freed the lock if the client's leases may have been mixed up. That
-	// needs both of these:
-	//   - The acquire may have returned a lease that the client already had (Reacquired).
-	//   - Tampering or another call of the client may have ended that lease before the release
-	//     (MayEndEarly).
+	// Do not rely on a successful release if both of these are true:
+	//   - The acquire may have returned a lease that the client already had (g.Reacquired).
+	//   - Tampering or another call of the client may have ended that lease first (g.MayEndEarly).
+	// The release may then have been for a lease that was already gone, so its success does not show
+	// that the client has left nothing in the store.
 	if freed && (!g.Reacquired || !g.MayEndEarly) {
 		return index.Span{From: from, To: g.Release.ReturnedAt()}
 	}
@@ -222,18 +226,20 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 	return index.Span{From: from, To: f.takenAfter(l, g.Acquire.To)}
 }
 
-// takenAfter returns a time by which every client that held l at the given time has certainly lost
-// the lock. That is when the next writer was granted l, counting only the writers that certainly
-// took l after the given time. The result is index.Never if there is no such writer.
+// takenAfter returns a time by which every client that held l at the time "at" has certainly lost
+// the lock. A writer excludes all other holders, so the result is when the first writer that
+// certainly took l after "at" learned of its grant. The result is index.Never if there is no such
+// writer.
 func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(at):] {
 		if g.Mode == history.Shared {
 			continue
 		}
-		// g certainly took the lock after the given time in either of two cases:
-		//   - Its request was sent after that time.
-		//   - Its acquire returned more than f.limit after that time, and its client got prompt
-		//     replies meanwhile. Such a client learns of a grant within f.limit.
+		// An acquire that returned after "at" may have taken the lock before "at". That is ruled out
+		// in either of two cases:
+		//   - Its request was sent after "at".
+		//   - It returned more than f.limit after "at", and its client got prompt replies
+		//     meanwhile. Such a client learns of a grant within f.limit.
 		if from := g.Acquire.To - f.limit; g.Sent > at || from > at && f.responsive(g.Client, from, g.Acquire.Ended) {
 			return g.Acquire.To
 		}
@@ -249,8 +255,9 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 		// The acquire definitely failed, and its client saw all replies in time.
 		return index.Span{From: t.Finished, To: t.Finished}
 	case !t.InDoubt():
-		// The acquire definitely failed, but its client may have missed a reply. The acquire may
-		// then have taken the lock and lost it again during the call.
+		// The acquire definitely failed, but its client may have missed a reply. For example, the
+		// store granted the lock, the reply was lost, and the lease expired before the client tried
+		// again. So the lock may have been occupied at any time during the call.
 		return index.Span{From: t.From, To: t.Finished}
 	}
 	// The outcome of the acquire is unknown. Find the earliest time at which it may have taken the
@@ -258,7 +265,7 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	from := t.From
 	if f.undisturbed(t.Client, t.From, t.Finished) && (!t.Returned() || f.x.measured(t.Ended)) {
 		// A client that gets prompt replies learns of a grant within f.limit. This client learned of
-		// none, so the acquire can have taken the lock only in its last f.limit.
+		// none. So if the acquire took the lock, it did so at most f.limit before the call ended.
 		from = max(t.From, t.Finished-f.limit)
 	}
 	// If the client keeps running and gets prompt replies, it must free whatever the acquire took
@@ -272,8 +279,9 @@ func (f *handOffChecker) mayHold(l *index.Lock, t *index.Call) index.Span {
 	// Otherwise the lock may stay occupied until a writer takes it over, or until the client has
 	// undone the acquire's writes (withdrawnBy).
 	//
-	// An early takeover proves nothing, because a delayed write of the acquire may still arrive after
-	// it. So count only a takeover after the client has run undisturbed for f.limit since the call.
+	// A takeover soon after the call is not enough. For example, c0 gives up while its request is
+	// delayed, c1 takes and releases the lock, and only then does c0's request take it. So count
+	// only a takeover after the client has run undisturbed for f.limit since the call.
 	takenOver := f.takenAfter(l, index.AfterRunning(f.excluded, t.Client, t.Finished, f.limit))
 	return index.Span{From: from, To: min(takenOver, f.x.withdrawnBy(t, f.p, f.excluded))}
 }
