@@ -23,7 +23,16 @@ import (
 )
 
 // checkProxied returns an error if the lock seems to reach its server without going through the
-// proxy. The argument "points" lists the requests that an acquire of a free lock sends.
+// proxy. The parameter points lists the requests that the proxy has seen from an acquire of a free
+// lock.
+//
+// checkProxied tests whether those requests are really what takes the lock. It plays two probes of
+// the victim's acquire:
+//
+//   - In the first, the proxy holds back the first request. The server then knows nothing of the
+//     acquire, so the contender must find the lock free.
+//   - In the second, the proxy holds back the reply to the last request. The server has then given
+//     the lock to the victim, so the contender must find the lock taken.
 func (e *planner) checkProxied(ctx context.Context, points []request) error {
 	// Only a live subject that opens its own connections can bypass the proxy.
 	if len(points) == 0 || e.Simulated() || !e.Subject.RealServer {
@@ -38,9 +47,6 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		}
 	}
 	for retry := range workload.Attempts {
-		// Play two probes of the victim's acquire. In the first, the proxy holds back the first
-		// request, so the contender must find the lock free. In the second, the proxy holds back
-		// the reply to the last request, so the contender must find the lock taken.
 		results, err := e.Measure(ctx, []script.Probe{
 			at(1, fault.DelayRequest, script.CutsIn),
 			at(len(points), fault.DelayReply, script.Stays),
@@ -51,17 +57,17 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
-		// In the second probe, a grant to the contender shows a bypass only if the grant is prompt.
-		// A late grant may be correct: the victim's request may have timed out, and the victim may
-		// then have freed the lock.
+		// In the second probe, a grant to the contender shows a bypass only if it comes promptly,
+		// before the victim's request can time out. A later grant may be correct, because after a
+		// timeout the victim may give up its acquire and free the lock.
 		last := results[1]
 		from, to, overtaken := overtakenUnseen(last)
 		prompt := timing.BeforeTimeout(last.Params.RequestTimeout)
 		if takenUnseen(results[0]) || overtaken && to-from < prompt {
 			return e.bypassed()
 		}
-		// A late grant may have been late only because the host stalled. In that case, play the
-		// probes again. In every other case, the check has passed.
+		// The probes show no bypass. But a grant may have been late only because the host stalled. If
+		// it would have been prompt without the stalls, play the probes again.
 		if !overtaken || to-from-last.Params.Stalled(from, to) >= prompt {
 			return nil
 		}
@@ -70,10 +76,12 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 	return nil
 }
 
-// bypassed handles a lock that seems to bypass the proxy. It normally returns a set-up error.
+// bypassed returns the set-up error for a lock that seems to bypass the proxy, or nil if a bug in
+// the lock may be the real cause.
 func (e *planner) bypassed() error {
-	// If the lock had two holders even without faults, that bug may be why checkProxied failed. A
-	// set-up error would hide the bug, so only mark the exploration as incomplete.
+	// A lock that allows two holders at once can look like a bypass to checkProxied. If a
+	// sample has shown that bug, only mark the exploration as incomplete, because a set-up error
+	// would hide the bug.
 	if slices.ContainsFunc(e.samples, func(r *executor.Result) bool { return workload.Shows(r, verdict.TwoHolders) }) {
 		e.Incomplete = executor.ErrBypassed.Error()
 		return nil
@@ -104,8 +112,11 @@ func takenUnseen(r *executor.Result) bool {
 }
 
 // overtakenUnseen reports whether the contender was granted the lock before the victim's acquire
-// returned. As in takenUnseen, a run with a violation does not count. The results "from" and "to"
-// are the times of the fault and of the contender's grant.
+// returned. The run r is that of checkProxied's second probe, so such a grant suggests that the
+// requests which the proxy saw did not take the lock. A run with a violation does not count, because
+// a bug in the lock may explain it.
+//
+// The result "from" is when the fault fired, and "to" is when the contender was granted the lock.
 func overtakenUnseen(r *executor.Result) (from, to time.Duration, ok bool) {
 	rival := firstReturn(r, script.Contender)
 	own := firstReturn(r, script.Victim)

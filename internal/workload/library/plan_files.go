@@ -17,18 +17,20 @@ func isPassive(op string) bool {
 }
 
 // hitsPassiveCalls reports whether faults with the effect e are injected at passive file calls (see
-// isPassive). Only a delay before the call, an error and a pause are injected there. Any other
-// fault would repeat an earlier probe. For example, a crash at a read leaves the same files behind
-// as a crash after the preceding write.
+// isPassive). A delay, an error and a pause are, because they can change what the client learns from
+// the call, or let that knowledge go out of date. Other faults are left out, because they would add
+// little to the probes of the calls that do change files. For example, a crash at a read leaves the
+// same files behind as a crash after the preceding write.
 func hitsPassiveCalls(e fault.Effect) bool {
 	return e == fault.DelayRequest || e == fault.ErrorReply || e == fault.Pause
 }
 
-// sameFileCalls reports whether two steps make the same file calls, given their operations. It
-// ignores the order of the calls, which depends on the scheduling of threads.
+// sameFileCalls reports whether two steps make the same file calls. Each argument lists the
+// operations of one step, such as "open" and "write". Their order is ignored, because it depends on
+// the scheduling of threads.
 func sameFileCalls(a, b []string) bool {
-	// A client may poll with a passive call or with flock. The number of polls varies from run to run,
-	// so count each such operation only once.
+	// Count a passive operation or flock only once, however often it occurs. A client may poll with
+	// these operations, and the number of polls varies from run to run.
 	polls := func(op, previous string) bool { return op == previous && (isPassive(op) || op == "flock") }
 	canonical := func(ops []string) []string { return slices.CompactFunc(slices.Sorted(slices.Values(ops)), polls) }
 	return slices.Equal(canonical(a), canonical(b))

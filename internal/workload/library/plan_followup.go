@@ -19,25 +19,26 @@ import (
 )
 
 // mayBeFollowed reports whether p is the sort of probe that gets follow-ups. Such a probe has one
-// fault and no continuation. It must also be cheap to run, and so must not need a process or a
-// server of its own.
+// fault and no continuation. It must also be able to share its processes and its server with other
+// probes (see needsOwn), because its many follow-ups would otherwise cost too much.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !p.IsFollowUp()
-	// With script.Overlaps, the victim already makes a further call during the fault.
+	// A probe with the reaction script.Overlaps gets no follow-ups, because its victim already makes
+	// a further call, during the fault.
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether x may be a parent. The user's selection of probes must include x, and
-// mayBeFollowed must accept x. x must also have run without a violation, because its follow-ups
-// would only repeat that violation.
+// followsUp reports whether the probe x may be a parent. It must be selected by the user, and
+// accepted by mayBeFollowed. It must also have run without a violation, because its follow-ups would
+// only repeat that violation.
 func followsUp(x workload.Planned) bool {
 	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
 	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
 }
 
-// "parents" returns the probes from which follow-ups are derived. The order matters: if several
-// parents leave the clients in the same state, or cause the same new request, only the first of
-// them gets the follow-ups for that state or request.
+// The method parents returns the probes from which follow-ups are derived. The order matters: if
+// several parents leave the clients in the same state, or make the victim send the same kind of
+// request, only the first of them gets the follow-ups for that state or request.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
 	// Put the probes in which the victim retries its call last, because the retry may have cleared
@@ -47,33 +48,38 @@ func (e *planner) parents() []workload.Planned {
 	return append(slices.DeleteFunc(all, retries), last...)
 }
 
-// passedByChance reports whether the probe p has passed only by winning a race. If p delays a
-// request and cancels the call, it is a matter of chance whether the server applies the request.
+// passedByChance reports whether the probe p, which had no violation, was only lucky.
+//
+// That can happen if p delays a request and cancels the call. The server may then apply the request
+// or never get it, as chance has it. Suppose that the lock has a bug which shows only if the request
+// is applied. p may pass, while a random few of its follow-ups fail. Each exploration would then
+// report that one bug under the names of different probes.
 func (e *planner) passedByChance(p script.Probe) bool {
 	if p.Fault.Effect != fault.DelayRequest || p.Reaction != script.Cancels {
 		return false
 	}
-	// Look at the probe that delays the reply instead, in which the server always applies the
-	// request. If that probe has a violation, p was only lucky. Some follow-ups of p would be
-	// unlucky, and would report the same bug again, under different names in each exploration.
+	// Look at the probe that delays the reply instead of the request. There the server always applies
+	// the request, so a violation in that probe shows that the lock has such a bug.
 	p.Fault.Effect = fault.DelayReply
 	applied := e.Find(p.Name())
 	return applied != nil && applied.Is(executor.ProbeViolation)
 }
 
 // An outcome is a kind of fault, together with the state in which it has left the clients. Parents
-// with the same outcome are expected to behave alike in their continuations.
+// with the same outcome are expected to behave alike in their continuations. The type is unrelated
+// to the field Outcome of a run's result.
 type outcome struct {
 	trigger workload.Trigger
 	script.Situation
-	// "pending" is set if a release failed before it reached the server. The server then still has
-	// the lease.
+	// The field pending tells two kinds of failed release apart, which look alike to the victim. It
+	// is set if a request never reached the server, which therefore still has the lease. It is not
+	// set if only a reply was lost.
 	pending bool
 }
 
-// planContinuations plans the continuations of the parents. A parent gets every continuation that
-// is possible in the state that its fault has left. Of several parents with the same outcome, only
-// the first gets continuations, unless "all" is true.
+// planContinuations plans the continuations of the parents. A parent gets every continuation that is
+// possible in the state that its fault has left. Of several parents with the same outcome, only the
+// first gets continuations, unless the parameter all is true.
 func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
@@ -97,9 +103,12 @@ func (e *planner) planContinuations(all bool) {
 	}
 }
 
-// planSecondFaults plans probes with two faults: those of cutsAfterMiscount, and those whose second
-// fault is aimed at a request that the first fault caused. Such a request is either a retry, or has
-// an operation (such as GET or DEL) that occurs in no sample.
+// planSecondFaults plans the probes with two faults. Apart from the probes of cutsAfterMiscount, the
+// second fault is aimed at a request that the victim sends only because of the first fault. For
+// example, the reply to an acquire is lost, and the victim then sends a DEL to clean up.
+//
+// A request counts as caused by the first fault if it is a retry, or if its operation (here DEL)
+// occurs in no sample.
 func (e *planner) planSecondFaults() {
 	for _, p := range where(e.cutsAfterMiscount(), e.selectsFollowUp) {
 		e.Add(p)
@@ -118,21 +127,23 @@ func (e *planner) planSecondFaults() {
 	}
 }
 
-// planSecondFaultsOf plans the second faults for the parent p, given its run r. The second faults
-// are aimed at the new requests that the victim sent after the first fault began. A request is new
-// if e.covered does not have its key, which is normally the request's operation.
+// planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
+// the new requests that the victim sent after the first fault began.
+//
+// Each request has a key, which is normally its operation, such as GET. The map e.covered has the
+// keys at which faults are planned already. A request is new if its key is not in that map.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)
 	ofVictim := func(q wire.Request) bool { return q.Client == script.Victim && !q.Background }
-	count := map[string]int{} // the requests so far, by operation; a fault selects its request by this count
+	count := map[string]int{} // the requests so far, by operation, to aim at "the 2nd GET"
 	index := 0                // the new requests so far
 	var previous wire.Request
 	for _, q := range where(r.Requests[span.First:], ofVictim) {
 		count[q.Op]++
-		// If q retries a request that a fault has hit, give q a separate key, so that q can count
-		// as new. In a step that polls or renews (step.Repeats), the same request would come again
-		// anyway, so there q is no retry.
+		// If q retries a request that a fault has hit, give q a key of its own. Otherwise q would not
+		// count as new, because its operation is covered already. In a step that polls or renews
+		// (step.Repeats), q is no retry, because it would have been sent without the fault too.
 		key := q.Op
 		if previous.Fault != "" && previous.Text == q.Text && !step.Repeats {
 			key = "retry of " + q.Op + " in " + step.Name
@@ -161,8 +172,12 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 
 // cutsAfterMiscount returns probes with two faults. The first fault can make a holder miscalculate
 // when its lease ends: it is a slow reply to a renewal, or a clock that is set back. The second
-// fault cuts the holder off from the server. Without the cut, the holder's next renewal would hide
-// the mistake.
+// fault is a partition, which cuts the holder off from the server.
+//
+// For example, the reply to a renewal of c0 is slow. A faulty library counts the ttl from the reply,
+// so c0 believes in its lease for longer than the server keeps it. That does no harm if the next
+// renewal succeeds. The partition stops that renewal, so c1 gets the lock while c0 still believes
+// that it is the holder.
 func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 	for _, x := range e.Plan() {
 		slow := x.Probe()
@@ -174,15 +189,15 @@ func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
 			return script.Second{Index: index, Fault: fault.Fault{Effect: fault.Partition, Trigger: at}, Reaction: script.Tries}
 		}
 		clock := e.Find("hold/0/clock-behind").Probe()
-		slow.Second = cut(1, slow.Fault.Nth+1) // at the renewal after the slow one
+		slow.Second = cut(1, slow.Fault.Nth+1) // cut off at the renewal after the slow reply
 		clock.Second = cut(slow.Point.Index, slow.Fault.Nth)
 		probes = append(probes, slow, clock)
 	}
 	return probes
 }
 
-// "batch" is how many scripts spendBudget plans at a time. There are too many long scripts to plan
-// them all at once.
+// The constant batch is how many scripts spendBudget plans at a time. There are too many long
+// scripts to plan them all at once.
 const batch = 5000
 
 // spendBudget runs further probes in stages, until the time of e.Budget is used up. The stages are:

@@ -41,8 +41,8 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 	return results, nil
 }
 
-// The method "measure" sets the profile. It sets e.Incomplete if the host was too busy, or if the
-// profile contradicts the contract.
+// The method measure runs the samples that measure the lock, and stores the result in e.Profile. It
+// sets e.Incomplete if the host was too busy, or if the profile contradicts the contract.
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
@@ -78,8 +78,11 @@ func (e *planner) contract() history.Contract {
 }
 
 // contradiction says how the profile contradicts the declared kind of lease, or returns "" if it
-// does not. A wrong declaration makes the checker excuse harm that the lock could avoid. The probes
-// may then miss bugs, so the exploration counts as incomplete.
+// does not.
+//
+// A contradiction makes the exploration incomplete, because the probes may then miss bugs. For
+// example, a library renews its leases, but declares them fixed. A fixed lease must expire after one
+// ttl, so the checker would excuse a later loss of the lock, even if a broken renewal caused it.
 //
 // A lease that ends too soon, or never ends, is left to the checker, which reports it as a
 // violation.
@@ -110,8 +113,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	if err != nil {
 		return nil, err
 	}
-	// A grant without any request means that the lock bypasses the proxy. The warm-up can miss that
-	// mistake, because it accepts any request, even one that only opens the connection.
+	// A grant without any request means that the lock bypasses the proxy. The warm-up has a similar
+	// test, but can be misled: a new client may send a request through the proxy as it connects, and
+	// then take the lock in some other way.
 	if results[0].Bypassed {
 		return nil, fmt.Errorf("%w: %w", executor.ErrSetup, executor.ErrBypassed)
 	}
@@ -138,15 +142,17 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 			measureLease(&m, r)
 		}
 	}
-	// If no takeover was seen but the lock reports a deadline, assume that the lease does expire at
-	// that deadline.
+	// If no takeover was seen but the lock reports a deadline, assume that the lease does expire, at
+	// that deadline or after the ttl, whichever is later. The lock then does not count as permanent
+	// below.
 	if m.Takeover == 0 && kind != history.Permanent && m.Deadline {
 		m.Takeover = max(ttl, m.Lease)
 	}
 	if m.Takeover == 0 {
 		// The lock is declared permanent, or a crashed holder's lock was not freed in time. Treat the
 		// lock as permanent either way, so that no script waits for an expiry. If the lock should have
-		// been freed, the probe script.Crashed will report that as a violation.
+		// been freed, that is not overlooked: the script Crashed also runs as a probe, which then
+		// reports a violation.
 		tokens := e.Scenario.Promises(e.Subject).Tokens
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: tokens}
 	}
@@ -184,8 +190,9 @@ func (e *planner) measureUse(results []*executor.Result) {
 	m.LossSignal = e.Subject.LossSignal || e.Scenario.Promises(e.Subject).LossNotice
 }
 
-// showsSharing reports whether two threads of a client held the lock at once in r, although the
-// contract does not allow that.
+// showsSharing reports whether two threads of one client held the lock at once in r, although the
+// contract does not allow that. The checker marks such a symptom with the advice to declare
+// SharedByThreads.
 func showsSharing(r *executor.Result) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Declare.SharedByThreads && !s.Undecided })
 }
@@ -239,8 +246,8 @@ func measureLease(m *history.Profile, r *executor.Result) {
 	m.Takeover = shorter(m.Takeover, time.Duration(next.At-first.At))
 	m.Deadline = r.Outcome.Validity > 0
 	m.Tokens = first.Token != 0
-	// If the lock reports a deadline, the length of the lease is the time that the victim's lease had
-	// left when it was granted.
+	// If the lock reports a deadline, take the length of the lease from that: Validity is the time
+	// from the victim's grant to its deadline.
 	lease := r.Outcome.Validity
 	// If the lock reports no deadline, use a lower bound instead: the time from the victim's grant
 	// to the start of the observer's last refused try.
@@ -266,8 +273,8 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
 	kept := !ok || time.Duration(next.At) > hold.To
 	// The lease counts as renewed if it is declared so, if the lock reported renewals, or if nobody
-	// took the lock over during the hold. If such a lease counted as fixed, the scripts would wait in
-	// vain for it to expire.
+	// took the lock over during the hold. The last case needs no sign of a renewal. What matters is
+	// that the lease does not expire while it is held, so scripts must not wait for that.
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {
@@ -280,9 +287,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	m.PollEvery = shorter(m.PollEvery, e.interval(r, script.Contender, hold))
 }
 
-// repeatsOnlyIdleOps reports whether some operation occurs more than once among the requests, and
-// every such operation is one that an idle client sends too. A holder with such requests keeps a
-// session alive, and does not renew the lock itself.
+// repeatsOnlyIdleOps is given the requests of a holder. It reports whether the holder only keeps a
+// session alive, and does not renew the lock itself. That is the case if some operation occurs more
+// than once, and every such operation is one that an idle client sends too, such as a ping.
 func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 	seen := map[string]bool{}
 	repeats := false
@@ -301,21 +308,25 @@ func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 // succession count as one.
 func (e *planner) interval(r *executor.Result, client int, step executor.StepSpan) time.Duration {
 	requests := where(r.Requests[step.First:step.End], func(q wire.Request) bool {
-		// The operation Wait watches a record, and returns when another client writes it. Its timing
-		// says nothing about this client.
+		// Leave out requests with the operation "Wait". Such a request watches a record, and returns
+		// when another client writes it. So its timing says nothing about this client.
 		return q.Client == client && !q.Background && q.Op != "Wait"
 	})
-	// One renewal may use several operations, so give all the holder's requests the same Op. An
-	// operation that an idle client sends too keeps its own Op, because it may not be a renewal.
+	// The function repetitions times each operation separately. But a holder's renewals may use
+	// several operations, so merge the holder's requests under one empty Op. Do not merge an
+	// operation that an idle client sends too, because it may be a ping and not a renewal.
 	for i, q := range requests {
 		if client == script.Victim && !e.idleOps[q.Op] {
 			requests[i].Op = ""
 		}
 	}
 	gaps := repetitions(requests, timing.SameCall(e.Scenario.TTL.D()))
-	// Return the median of the gaps, weighted by their length, so that short gaps count for little.
-	// Short gaps come from retries, for example after a conflict with another client's write. On a
-	// busy host they can be the majority, and too long for timing.SameCall to filter them out.
+	// Return the median of the gaps, weighted by their length. For example, the gaps 10, 10, 10, 300
+	// and 300 ms give 300 ms, whereas the plain median is 10 ms.
+	//
+	// Short gaps must count for little, because they come from retries, such as after a conflict with
+	// another client's write. On a busy host, such gaps can be the majority, and be longer than
+	// timing.SameCall, so that repetitions has not removed them.
 	slices.Sort(gaps)
 	left := total(gaps) / 2
 	for _, gap := range gaps {
@@ -342,8 +353,9 @@ func repetitions(requests []wire.Request, succession time.Duration) (most []time
 		last[q.Op] = q.Sent
 	}
 	for _, q := range requests {
-		// Skip an operation that was repeated only briefly, as in one series of retries. "longest" is
-		// the longest time for which any operation was repeated.
+		// Choose the operation with the most gaps, but only among those that went on for at least half
+		// as long as the longest-lasting one. Otherwise one quick series of retries could outnumber
+		// the regular renewals or polls.
 		if g := gaps[q.Op]; len(g) > len(most) && total(g) >= longest/2 {
 			most = g
 		}

@@ -15,12 +15,14 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// lookUp returns the planned probes that a name from Only selects. For the name of a follow-up, it
-// returns the parent. If nothing matches, the result is that of scriptInstead.
+// lookUp returns the planned probes that a name from e.Only selects. For the name of a follow-up, it
+// returns the parent. If no probe matches, it returns the substitute that scriptInstead finds, if
+// any.
 func (e *planner) lookUp(name string) []workload.Planned {
 	parent := parentName(name)
-	// Save the name for selectsFollowUp if it may select follow-ups. The exact name of a parent
-	// selects only that parent.
+	// Follow-ups are not planned yet, so save the name for selectsFollowUp to match later. Do not
+	// save the exact name of a parent, because that name is meant to select the parent alone, and as
+	// a prefix it would match all of the parent's follow-ups.
 	if name != parent || e.Find(name) == nil {
 		e.followed = append(e.followed, name)
 	}
@@ -30,9 +32,12 @@ func (e *planner) lookUp(name string) []workload.Planned {
 	return e.scriptInstead(parent)
 }
 
-// scriptInstead finds a substitute for the named probe if the victim no longer sends any request in
-// the probe's step, for example after a bug fix. The substitute plays the step's script without a
-// fault. The result is nil if there is no substitute.
+// scriptInstead finds a substitute for the named probe if the victim sends no request in the probe's
+// step. For example, a user fixes a bug by removing the step's only request, and then selects the
+// probe that had failed. That probe no longer exists, but its name should not be an error.
+//
+// The substitute plays the step's script without a fault. The result is nil if there is no
+// substitute.
 func (e *planner) scriptInstead(name string) []workload.Planned {
 	step, variant := workload.SplitName(name)
 	atRequest := func(x workload.Planned) bool { return x.Probe().Point.Step == step && x.Probe().Fault.AtRequest() }
@@ -41,7 +46,8 @@ func (e *planner) scriptInstead(name string) []workload.Planned {
 	if plain == nil || slices.ContainsFunc(e.Plan(), atRequest) {
 		return nil
 	}
-	// The name must have a fault and a reaction that the step would be probed with.
+	// Accept the name only if it ends in a fault and a reaction with which the step would be probed
+	// if it had a request. A misspelled name thus remains an error.
 	for f, reaction := range plain.Probe().FindStep().Faults(fault.Trigger{Nth: 1}, e.Scenario.TTL.D()) {
 		if variant == path.Join(string(f.Effect), string(reaction)) {
 			e.NoteNotTested(name, "the step has no request to probe, so its script was run without a fault")
@@ -65,9 +71,10 @@ func parentName(name string) string {
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
 		if name != parentName(name) {
-			// The name is that of a follow-up, so compare only its continuation or second fault.
-			// The parent's name may differ: if the named parent no longer exists, lookUp has
-			// selected the same fault at other requests of the step.
+			// The name is that of a follow-up, so compare only its continuation or second fault, and
+			// not the part that names the parent. For example, the user may have named a follow-up of
+			// "release/3/delay-request", although the release now has only two requests. lookUp has
+			// then selected the same fault at those two requests, and their follow-ups must match.
 			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
 		}
 		return workload.Matches(p, name)

@@ -1,11 +1,13 @@
 package library
 
-// This file plans the scripts without faults, and the probes with one fault. It uses three terms:
+// This file plans the scripts without faults, and the probes with one fault. It uses these terms:
 //
-//   - A site is a script whose last call is a step at which faults are injected. Each site is first
-//     run without a fault, to see which requests the victim sends in that step.
+//   - A site is a script into which faults are injected, always during its last call. That call is
+//     the site's step, such as the step "release" of "A.acquire+A.release". Each site is first run
+//     without a fault, to see which requests the victim sends in that step.
 //   - A point is a place in that step at which faults are planned: the start of the step, or one of
 //     the victim's requests.
+//   - An operation is the type of a request, such as GET or DEL.
 //   - A file call is a system call on a file. For a lock that lives in files, file calls take the
 //     place of requests.
 
@@ -83,13 +85,15 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
-	// Probes that share processes cost little to start, so let many start at once.
+	// The number of probes that run side by side normally grows gradually. Probes that share
+	// processes cost little to start, so let many start at once.
 	if e.Placement == executor.Shared {
 		e.RampUp()
 	}
 	sites := e.planScripts()
-	// If the user has selected only scripts without faults, the sites need not run. Keep just the
-	// first site, an acquire of a free lock, because checkProxied needs its requests.
+	// So far the plan has only scripts without faults. If it has every name that the user has
+	// selected, no fault needs planning, and so the sites need not run. Keep just the first site, an
+	// acquire of a free lock, because checkProxied needs its requests.
 	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.Find(name) == nil }) {
 		sites = sites[:1]
 	}
@@ -109,15 +113,15 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.Select(e.lookUp); err != nil {
 		return nil, err
 	}
-	// Profile.Permanent means that the lock of a crashed holder is never freed. Only the probe
-	// script.Crashed reports that problem, and all other probes may pass. So run script.Crashed even
-	// if the user has not selected it.
+	// Profile.Permanent means that the lock of a crashed holder was not freed. All other probes take
+	// that as given, and may pass. Only the probe that plays script.Crashed reports it as a problem,
+	// so run that probe even if the user has not selected it.
 	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
 		x.SetOptional(false)
 	}
-	// When two subjects are tested against each other, the contender alone runs the second subject,
-	// and many probes do not use the contender. So run one probe in which the two subjects compete,
-	// even if the user has not selected that probe.
+	// The user may test two subjects against each other (Scenario.OtherSubject). The contender then
+	// runs the second subject. Many probes do not use the contender, so a selection of probes might
+	// never test that subject. Therefore always run one probe in which the two subjects compete.
 	if x := e.Find("B.acquire+A.try"); x != nil && e.Scenario.OtherSubject != "" {
 		x.SetOptional(false)
 	}
@@ -145,9 +149,10 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 	return runs, nil
 }
 
-// adoptSamples counts some of e.samples as runs of their probes, so that those probes need not run
-// again. The argument "final" has the final samples, which are those made after the profile was
-// complete.
+// adoptSamples saves runs by counting some of e.samples as runs of planned probes. That is possible
+// because a sample plays the same script as the probe without a fault that has the script's name.
+//
+// The parameter final lists the final samples, which are those made after the profile was complete.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
 		x := e.Find(r.Scenario.Probe.Script)
@@ -164,8 +169,8 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 			e.Adopt(r)
 		}
 		// A sample that is not final may have had the wrong timing, because its waits came from an
-		// incomplete profile. So let its probe run again, even if the probe already counts as run. An
-		// optional probe is not repeated.
+		// incomplete profile. If such a sample was adopted for its violation, the probe now counts as
+		// run. Run the probe once more with the complete profile, if the user has selected it.
 		if !isFinal && x.Ran() && !x.Optional() {
 			e.Repeat(x)
 		}
@@ -216,13 +221,14 @@ func (e *planner) noteUnnamedRequests(runs []*executor.Result) {
 }
 
 // planStep plans the probes of the named site, given the site's runs without faults. It returns the
-// results of the method "points" for the site's step. If no run reached that step, it returns nil
-// and false.
+// requests at which the site's step can be probed, and whether those are all of the step's requests
+// (see planner.points). If no run reached that step, it returns nil and false.
 func (e *planner) planStep(name string, runs []*executor.Result) (points []request, complete bool) {
 	step := script.Probe{Script: name}.FindStep()
 	call := workload.Call{Step: step.Name, Site: step}
-	// Several sites may have steps of the same name. The probes of the first such site are named
-	// after the step, and those of the later sites after their script.
+	// The name of a probe normally begins with its step, as in "release/1/crash". But several sites
+	// may have steps of the same name. Only the first such site uses the step's name, and the later
+	// ones use the name of their script.
 	first := e.scriptOf[step.Name] == ""
 	if !first {
 		call.Step = name
@@ -241,23 +247,26 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	for _, q := range points {
 		call.Ops = append(call.Ops, q.Op)
 	}
-	// Some steps mostly send requests that earlier sites have covered. In such a step, probe only
-	// the operations that are new for its kind of call.
+	// Some steps mostly send requests that earlier sites have been probed at. These are the steps
+	// marked Secondary, and the steps that poll or renew and share their name with an earlier step.
+	// In such a step, probe an operation only if no earlier site sends it in the same kind of call
+	// (step.Call), such as an acquire or a release.
 	onlyNew := step.Secondary || !first && step.Repeats
 	if e.Profile.Files && step.Name == script.StepAcquire {
-		// A file call with a known operation may still be new. For example, every acquire may
-		// remove a temporary file, whereas only a takeover removes a stale lock file.
+		// In an acquire on files, the operation is not enough to tell whether a call is new. For
+		// example, every acquire may remove a temporary file, and a takeover also removes the dead
+		// holder's lock file. Both removals have one operation, but each needs its own probes.
 		onlyNew = false
 	}
 	before := e.Coverage.Requests
 	for i, at := range points {
-		// A point is known if an earlier site covers it, in either of the two ways below.
+		// A point is known if an earlier site, c, has probes that stand for it. That is so in two
+		// cases.
 		known := slices.ContainsFunc(e.Calls, func(c workload.Call) bool {
 			sameOps := slices.Equal(c.Ops, call.Ops) || at.File && sameFileCalls(c.Ops, call.Ops)
-			// The earlier site has a step of the same name, with the same operations.
+			// First, c has a step of the same name, with the same operations.
 			sameStep := c.Site.Name == step.Name && sameOps
-			// The earlier site sends the point's operation in the same kind of call. That is enough
-			// only if onlyNew is set.
+			// Second, onlyNew is set, and c sends the point's operation in the same kind of call.
 			hasRequest := c.Site.Call == step.Call && slices.Contains(c.Ops, at.Op)
 			return sameStep || onlyNew && hasRequest
 		})
@@ -289,22 +298,23 @@ type request struct {
 // trigger returns the trigger of a fault that fires at q.
 func (q request) trigger() fault.Trigger { return fault.Trigger{Op: q.Op, Nth: q.nth} }
 
-// planPoint plans a probe for each fault and reaction at p.Point, where the victim sends the
-// request q. The flag known says that an earlier site covers the point.
+// planPoint plans a probe for each fault and reaction at p.Point, where the victim sends the request
+// q. The parameter known is true if an earlier site has probes at an equivalent point.
 func (e *planner) planPoint(p script.Probe, q request, known bool) {
 	step := p.FindStep()
 	for p.Fault, p.Reaction = range e.faultsAt(step, q) {
-		// A known point is probed again only in a hold, and only with a few faults.
+		// A known point gets only a few faults, and only if the victim does nothing in the step but
+		// hold its lease.
 		if !known || step.Holds() && inEveryHold(p) {
 			e.Add(p)
 		}
 	}
 }
 
-// inEveryHold reports whether the fault of p is injected in every hold, even in one that an earlier
-// site covers.
+// inEveryHold reports whether the fault of p is injected in every step in which the victim only
+// holds its lease, even if an earlier site has been probed at the same requests.
 //
-// The holds differ in how the lease was acquired, such as by a try or by waiting. A library may
+// Those steps differ in how the lease was acquired, such as by a try or by waiting. A library may
 // have separate code for each way, and forget to start its renewals or its loss signal in one of
 // them.
 func inEveryHold(p script.Probe) bool {
@@ -314,8 +324,13 @@ func inEveryHold(p script.Probe) bool {
 	return p.Fault.Effect == fault.Partition && p.Reaction != script.Long
 }
 
-// faultsAt is like step.Faults, without the faults that cannot fire at q or would add nothing
-// there.
+// faultsAt yields the faults, each with a reaction, that are probed at the point q of the step. They
+// are those of step.Faults, except for:
+//
+//   - a fault that fires once the server has applied the request, if q got no reply;
+//   - a fault that forges the protocol's error for contention, if q cannot get that error;
+//   - a fault that replies with an error, if q is a file call that always takes effect, such as close;
+//   - most faults at a file call that changes nothing; see hitsPassiveCalls.
 func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {
 	return func(yield func(fault.Fault, script.Reaction) bool) {
 		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
@@ -350,17 +365,19 @@ func (e *planner) points(step script.Step, runs []*executor.Result) (points []re
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points = commonPoints(step, first, last)
 	complete = len(points) == len(first) && len(points) == len(last)
-	// If the two runs have no request in common, use the requests of one run. Otherwise the step's
-	// requests would go untested without a word. This way, their probes are played or listed as not
-	// reached. A Secondary step needs no such fallback, because other steps cover most of its
-	// requests.
+	// If the two runs have no request in common, use the requests of one run. Otherwise the step
+	// would get no probes at requests, and could seem to have passed. Now each probe either hits its
+	// request, or is reported as not reached. A step that is marked Secondary needs no such fallback,
+	// because most of its requests are probed in other steps.
 	for _, sample := range [][]wire.Request{first, last} {
 		if len(points) == 0 && !step.Secondary {
 			points = commonPoints(step, sample, sample)
 		}
 	}
 	// A site holds the lock only briefly, so its runs may lack an operation that only later renewals
-	// use. Take such operations from the samples of script.Hold, which holds the lock for longer.
+	// use. The script Hold holds the lock for longer, and e.laterRenewals has its later requests. Add
+	// their operations to a site that resembles Hold: the victim holds the lock while another client
+	// waits.
 	longHold := script.Probe{Script: script.Hold}.Calls()
 	likeLongHold := step.Name == script.StepHold && runs[0].Scenario.Probe.Calls().Contains(longHold)
 	if n := len(e.laterRenewals); likeLongHold && n > 0 {
@@ -378,8 +395,8 @@ const (
 	// renews. The second request may have another purpose than the first: a waiter may check the
 	// lock again after it has subscribed to releases. Later requests only repeat the second.
 	maxRepeats = 2
-	// maxOpaqueRepeats replaces maxRepeats in an unknown protocol. It is greater because all requests
-	// then have the same operation, and are known only by their position.
+	// maxOpaqueRepeats replaces maxRepeats if the proxy does not know the protocol. All requests then
+	// count as one operation, so a limit of 2 would apply to the whole step, and leave out too much.
 	maxOpaqueRepeats = 4
 )
 

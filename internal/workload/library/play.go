@@ -14,12 +14,13 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Play runs the probe of the scenario s, and returns the result, which has not been checked yet.
-// The result's Outcome.Status is executor.ProbeNotReached if a fault did not fire, and is empty
-// otherwise.
+// Play runs the probe of the scenario s, and returns the result, which has not been checked yet. The
+// result's Outcome.Status is therefore still empty, unless a fault did not fire. In that case it is
+// executor.ProbeNotReached.
 //
-// The argument "at" says which clients may reuse the processes of earlier probes. The argument
-// "measures" is true for a sample, a run from which the lock is measured or probes are planned.
+// The parameter "at" says whether the clients get new processes, or may reuse those of earlier
+// probes. The parameter "measures" is true for a sample, a run from which the lock is measured or
+// probes are planned.
 //
 // The errors are those of executor.Lab.Run. If Play fails, the result has what happened before the
 // error, or is nil.
@@ -39,16 +40,17 @@ func Play(
 	p.second.reaction = p.probe.Second.Reaction
 	p.fault = &p.first
 	if p.first.reaction == script.Long && p.first.Target == victim {
-		// Give both the victim and the contender a new process. Some libraries take a holder's ID
-		// from a counter in its process. Two new processes then choose the same ID, and the probe
-		// shows the collision.
+		// Give both the victim and the contender a new process, to provoke a collision of IDs. Some
+		// libraries take a holder's ID from a counter in its process, so two new processes choose the
+		// same ID. The victim's late release may then free the contender's lock.
 		at = executor.Fresh
 	}
-	// The victim may use a process that serves other probes only if this probe does not disturb that
-	// process.
+	// The victim may be a client that other probes use too, but only if this probe cannot damage that
+	// client. So the probe must have no fault, and no call such as a crash.
 	disturbs := p.probe.HasFault() || p.probe.Calls().Disturbs()
-	// The victim of a sample needs a new process too. A sample must show the requests that the
-	// victim will send in a run with a fault, where its process is new.
+	// The victim of a sample must be new too, because faults are aimed at the requests that a sample
+	// shows. In a run with a fault the victim is new, and a new client may send other requests than a
+	// used one.
 	keeps := !disturbs && !measures && at != executor.Fresh
 	var r *executor.Result
 	play := func(d *executor.Driver) error {
@@ -92,8 +94,9 @@ func (p *player) play() {
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	// End the first fault, unless it is a wrong clock. The clock stays wrong during the second
-	// fault, because the two faults are meant to act together.
+	// End the first fault, unless it is a wrong clock. The clock must stay wrong during the second
+	// fault, because that fault tests whether the wrong clock makes the holder miscalculate the end
+	// of its lease; see cutsAfterMiscount.
 	if faultinfo.Impact(p.first.Fault) != faulttable.Skews {
 		p.endFault(&p.first)
 	}
@@ -101,8 +104,8 @@ func (p *player) play() {
 		// The player halted when the second fault fired. Making that fault the current one ends the
 		// halt; see player.halted.
 		p.fault = &p.second
-		// The second fault may have fired while the observer was trying the lock, so end the
-		// observer's acquires.
+		// The halt may have come in the middle of a challenge, and left the observer with the lock or
+		// with a try in progress. End those acquires, so that they are not in the contender's way.
 		p.releaseWithin(p.brief(), p.of[observer]...)
 		p.react()
 		p.recoverWith(nil)
@@ -113,10 +116,12 @@ func (p *player) play() {
 	p.release(p.all...)
 }
 
-// noteSituation records the state in which the fault has left the victim and the contender. The
-// planner generates continuations from that state, for later probes. Nothing is recorded if the
-// player has halted. Nothing is recorded after a crash of the victim either, because its new
-// process remembers nothing of the fault.
+// noteSituation records the state in which the fault has left the victim and the contender: whether
+// each is waiting, holds a lease, has a stale one, or has failed to release one. From that state,
+// the planner generates continuations for later probes.
+//
+// Nothing is recorded if the player has halted. Nothing is recorded after a crash of the victim
+// either, because its new process remembers nothing of the fault.
 func (p *player) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {
 		switch {

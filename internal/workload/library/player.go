@@ -26,8 +26,9 @@ const victim, contender, observer = script.Victim, script.Contender, script.Obse
 type player struct {
 	// The Driver makes the calls, injects the faults, and records the history.
 	*executor.Driver
-	// Timing has the limits that the checker will apply to this lock, such as Lease, Period and
-	// Expiry. The player waits by the same limits.
+	// Timing has the time limits that the checker will apply to this lock. The player derives its
+	// waits from them. For example, p.Lease is the length of a lease, and p.Expiry is how long a
+	// waiter may need to take over from a holder that does not renew.
 	limits.Timing
 	probe    script.Probe
 	scenario scenario.Scenario
@@ -44,16 +45,17 @@ type player struct {
 	// missing fault is empty.
 	first, second injection
 	stage         stage
-	// inFaultStep is set during the step at which faults are aimed. In that step, the player does not
-	// ask about a lease before releasing it, so that a fault hits the release and not the query. The
+	// inFaultStep is set during the step at which faults are aimed. The player normally asks a holder
+	// whether its lease is valid before it releases the lease. It does not ask in this step, because
+	// the question may send a request, and a fault meant for the release would hit that request. The
 	// field is set in a run without a fault too, because that run must send the same requests.
 	inFaultStep bool
 	// crashed is set once the victim has crashed.
 	crashed bool
 	// cold is set from a crash of the victim until its new process is warmed up.
 	cold bool
-	// wasBusy is set once the method whileBusy has delayed a request of the victim, to keep one of
-	// the victim's connections occupied.
+	// wasBusy is set once the script has delayed a request of the victim, so that the victim must
+	// make its next call while one of its connections is busy; see whileBusy.
 	wasBusy bool
 
 	// steps has the steps that have begun so far, in order.
@@ -72,8 +74,8 @@ type acquires struct {
 	locks []string
 	// all has every acquire.
 	all []*executor.Acquisition
-	// ofRoles has the acquires of the three roles, without those of the extra clients that hold a
-	// semaphore's other permits.
+	// ofRoles has the acquires of the victim, the contender and the observer. It differs from the
+	// field "all" only for a semaphore, where extra clients hold all permits but one; see fill.
 	ofRoles []*executor.Acquisition
 	// of[role] has the acquires of that role.
 	of [script.Roles][]*executor.Acquisition
@@ -82,8 +84,8 @@ type acquires struct {
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
-	// The number of grants so far, as last counted by queryLeases, which asks holders whether their
-	// leases are still valid.
+	// The field grants is the number of grants that queryLeases saw when it last ran. That method
+	// asks holders whether their leases are still valid, and does so after each new grant.
 	grants int
 	// nextQuery is the Driver's time at which queryLeases next asks, even if there is no new grant.
 	nextQuery time.Duration
@@ -118,9 +120,10 @@ type stage int
 const (
 	// inScript means that the script is being played. The player halts when the first fault fires.
 	inScript stage = iota
-	// The stage "arming" begins with the step at which faults are aimed, and ends when the player next
-	// waits. A fault does not halt the player in this stage. So the step makes its call even if the
-	// fault fires as soon as it is armed.
+	// The stage "arming" begins with the step at which faults are aimed, and ends when the player
+	// next waits. A fault does not halt the player in this stage. That matters for a fault that fires
+	// as soon as it is armed, such as a partition. The player would otherwise skip the very call that
+	// the fault is meant to hit.
 	arming
 	// notReached means that the step at which the fault was aimed has ended, and the fault has not
 	// fired.
@@ -183,8 +186,8 @@ func (p *player) step(name string, body func()) {
 }
 
 // The constant "instant" is a very short wait, which only gives two events different times. For
-// example, after a wrong grant the first holder waits this long before it releases. The history
-// would otherwise show no overlap of the two holds.
+// example, c1 is wrongly granted the lock that c0 holds. If c0 released at that very time, as it
+// could in the simulator, the history would show no overlap. So c0 first waits for an instant.
 const instant = time.Millisecond
 
 // brief returns how long to wait for something that may never come, such as the next request of a

@@ -81,9 +81,9 @@ func (p *player) contend() {
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, blocking)
 	p.awaitTakeover(rival)
-	// The victim may have kept its lease despite a delayed request, for example by repeating the
-	// request on another connection. The delayed request is meant to arrive while another client
-	// holds the lock, so let the victim release and make way for the contender.
+	// A delayed request is meant to arrive while another client holds the lock. But the victim may
+	// have kept its lease, for example by repeating the request on another connection, so that the
+	// contender is still waiting. In that case, let the victim release to make way for the contender.
 	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
 		held := where(p.of[victim], holding)
 		p.wait(p.brief(), none(busy, held...))
@@ -94,8 +94,8 @@ func (p *player) contend() {
 	}
 	if holding(rival) && p.fault.reaction.ContenderLeaves() {
 		p.release(rival)
-		// Let the fault last for a whole period, even if the contender got the lock at once.
-		// Whatever the fault holds up is then late by at least the length of a lease.
+		// Let the fault last for a whole period, even if the contender got the lock at once. A request
+		// or reply that the fault delays is then late by at least the length of a lease.
 		p.sleep(time.Duration(p.fault.firedAt.Load()) + p.Period - p.Now())
 	}
 	p.unblock()
@@ -106,7 +106,7 @@ func (p *player) contend() {
 func (p *player) goOn() {
 	p.settle()
 	if held := where(p.of[contender], holding); len(held) > 0 {
-		// The victim's call must not have freed the lock that the contender holds.
+		// Test that the victim's call has not freed the lock that the contender holds.
 		p.challenge(held...)
 	}
 	p.contend()
@@ -130,8 +130,12 @@ func (p *player) tryOften() {
 	p.unblock()
 }
 
-// cutIn plays the reactions CutsIn and CutsInAndLeaves. The contender tries the lock once while the
-// victim's request is in flight, which shows a race between two requests of the victim's call.
+// cutIn plays the reactions CutsIn and CutsInAndLeaves. The contender tries the lock once while a
+// request of the victim is delayed.
+//
+// That exposes a call that needs two requests, and is not safe between them. For example, c0 reads
+// that the lock is free, and its write is delayed. c1 takes the lock meanwhile. The write of c0 then
+// arrives, and must not give c0 the lock too.
 func (p *player) cutIn() {
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, trying)
@@ -140,9 +144,9 @@ func (p *player) cutIn() {
 		p.release(rival)
 	}
 	p.unblock()
-	// The contender has come and gone, so a waiting victim must notice that the lock is free. If the
-	// victim goes on waiting, let the observer try the lock. The history then shows whether the lock
-	// was really free.
+	// If the contender has taken and released the lock, the lock is free again, and a waiting victim
+	// must notice that. If the victim goes on waiting, let the observer try the lock. A grant to the
+	// observer shows that the victim is waiting for a free lock.
 	if released(rival) {
 		p.wait(timing.Beyond(p.WakeUp), none(waiting, p.of[victim]...))
 		if some(waiting, p.of[victim]) {
@@ -151,13 +155,14 @@ func (p *player) cutIn() {
 	}
 }
 
-// outlast plays the reaction Long. The fault lasts until the victim's lease has expired. If the
-// lock has a loss signal, the fault then lasts for up to another period, until the victim gets the
+// outlast plays the reaction Long. The fault lasts until the victim's lease has expired. If the lock
+// has a loss signal, the fault then lasts for up to another period, until the victim gets the
 // signal.
 //
-// The contender asks for the lock only after the expiry, so that its first attempt succeeds. Some
-// libraries take a holder's ID from a count of its attempts. The contender then gets the same ID as
-// the victim, and the probe shows the collision.
+// The contender asks for the lock only after the expiry, in order to provoke a collision of IDs.
+// Some libraries take a holder's ID from a count of the attempts that its process has made. The
+// victim got the free lock at its first attempt. So does the contender now, and both have the same
+// ID.
 func (p *player) outlast() {
 	if p.fault.Target == fault.Store {
 		// Nobody can acquire the lock until the store is back.
@@ -194,8 +199,8 @@ func (p *player) overlap() {
 		p.heal()
 		p.settle()
 		p.finish(held...)
-		// If the release succeeded, the lock must be free. A delayed renewal must not have taken it
-		// again.
+		// If the release succeeded, test that the lock is free. The delayed request may be a renewal,
+		// and a faulty renewal that arrives after the release takes the lock again.
 		if some(released, held) {
 			p.tryFor(timing.Beyond(p.Release))
 		}
@@ -204,8 +209,9 @@ func (p *player) overlap() {
 	// The victim does not hold the lock, so cancel its call and acquire again. If the canceled call
 	// does not return, the two calls run at the same time, like calls of two threads.
 	p.interrupt()
-	// Some locks let all threads of a client share the lock, so that both acquires could rightly be
-	// granted. With such a lock, wait for the first call to end.
+	// Some locks let all threads of a client share the lock. Two acquires at the same time could then
+	// both rightly be granted, which would look like two holders. So with such a lock, wait for the
+	// first call to end.
 	mayAcquire := func() bool { return !p.probe.Profile.SharedByThreads || !some(open, p.of[victim]) }
 	if !mayAcquire() {
 		p.wait(p.Expiry, mayAcquire)
@@ -220,8 +226,9 @@ func (p *player) overlap() {
 // retry plays the reaction Retries. If all the victim's acquires have ended, for example with an
 // error, the victim tries the lock again. The rest is as in contend.
 //
-// The try may adopt the record that the failed call has left in the store. The new lease must then
-// last as long as any other, and not expire with the old record.
+// For example, an acquire of c0 writes its record, but fails because the reply is lost. c0 tries
+// again, finds its own record, and counts that as a grant. The library must then renew the record.
+// Otherwise the record expires before the new lease should end, and c1 gets the lock too early.
 func (p *player) retry() {
 	p.settle()
 	p.release(p.of[contender]...)
@@ -248,24 +255,25 @@ func (p *player) unblock() {
 	blocked := waiting(rival)
 	p.heal()
 	p.settle()
-	// The contender's request may have waited in the store, behind an open transaction of the
-	// victim. The lock is then granted only now, but the lease may count from when the request was
-	// sent.
+	// A contender that was still waiting may get the lock now, but with little of its lease left. For
+	// example, its request waited in the store, behind a transaction that the victim had left open,
+	// and the library counts the lease from when it sent the request.
 	if blocked {
 		p.wait(p.brief(), none(waiting, rival))
-		// Release a lease that is mostly over. It might expire before the observer tries the lock.
+		// Release such a lease, because it might expire before the observer can challenge it.
 		if left := status(rival).Validity; left > 0 && left < timing.MinRivalValidity(p.Lease) {
 			p.release(rival)
 		}
 	}
 }
 
-// settle waits briefly until the victim has reacted to the start or the end of the fault, as
-// player.settled defines it.
+// settle waits briefly until the victim has reacted to the start or the end of the fault. That is,
+// its calls have returned or gone back to polling, and no request that the fault hit still awaits a
+// reply.
 func (p *player) settle() {
 	if p.fixed() {
-		// A fixed lease could expire during a long wait. p.await waits longer when the host stalls,
-		// so use p.wait instead.
+		// Use p.wait and not p.await, because p.await extends its limit when the host stalls, and a
+		// fixed lease could expire in that extra time.
 		p.wait(timing.FixedSettle(p.Lease), p.settled)
 	} else {
 		p.await(p.brief(), p.settled)

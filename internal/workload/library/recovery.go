@@ -33,13 +33,14 @@ func (p *player) recoverWith(continuation script.Sequence) {
 // continueWith makes the calls of the continuation s, and tests the state in which they leave the
 // lock.
 func (p *player) continueWith(s script.Sequence) {
-	// Make sure that nothing but the continuation's calls can change the state of the lock.
+	// Before the calls, rule out expiries that have nothing to do with them.
 	p.step(script.StepContinue, func() {
-		// Wait until the victim's session can no longer expire because of the fault.
+		// The victim may have missed heartbeats during the fault, so its session may yet expire, and
+		// end any new lease with it. Wait until that can no longer happen.
 		p.sleep(p.sessionAtRisk())
-		// On a semaphore, extra clients hold all permits but one; see player.fill. If their leases
-		// are fixed, those may soon expire. Replace those leases, unless the contender holds the
-		// lock.
+		// On a semaphore, extra clients hold all permits but one. If their leases are fixed, those may
+		// soon expire and free a permit. So let p.fill replace those leases. This is done only while
+		// the contender does not hold the lock.
 		if !holding(p.rival()) {
 			p.fill()
 		}
@@ -49,8 +50,8 @@ func (p *player) continueWith(s script.Sequence) {
 	if !some(open, p.ofRoles) {
 		p.tryFor(timing.Beyond(p.Release))
 	}
-	// If only stale leases are left, the calls must not have revived them, so the observer must get
-	// the lock.
+	// If nobody is waiting and only stale leases are left, test that the observer can get the lock.
+	// It cannot if one of the calls, such as a renewal, has wrongly revived a stale lease.
 	if some(p.stale, p.of[victim]) && !some(p.current, p.ofRoles) && !some(waiting, p.ofRoles) {
 		p.acquireFor(p.victimTimeout())
 	}
@@ -73,14 +74,16 @@ func (p *player) releaseAgingRival() {
 // resolve brings every acquire to an end, and tests that the lock is then available.
 func (p *player) resolve() {
 	rival := p.rival()
-	// The end of the fault may just have freed the lock, so give a waiting contender a moment.
-	// Canceling its acquire in the middle of a grant would amount to a second fault.
+	// The end of the fault may just have freed the lock, so give a waiting contender a moment to get
+	// it. Its acquire is canceled below if it still waits. A cancellation in the middle of a grant
+	// would leave the acquire in doubt, like a further fault that this probe is not meant to have.
 	p.wait(p.brief(), none(waiting, rival))
-	// A long fault or a slow victim may have outlasted the contender's fixed lease. Such a lease
-	// cannot be challenged.
+	// The contender's lease may be fixed, and may have expired by now, because the fault was long or
+	// the victim was slow. A challenge would then prove nothing, so such a lease is released below.
 	//
-	// If a stall of the host is to blame (p.starved), challenge the lease anyway. The challenge
-	// then marks the probe as skipped, and the probe is run again.
+	// The exception is a lease that may have expired because the host stalled (p.starved). Another
+	// run may do better, so that lease is challenged anyway. p.challenge notices the expiry and marks
+	// the probe as skipped, which makes the probe run again.
 	usedUp := p.fixed() && p.outlived(rival) && !p.starved()
 	// Cancel the contender's acquire if it is still waiting, or release its expired lease.
 	if waiting(rival) || usedUp {
@@ -110,9 +113,9 @@ func (p *player) releaseStale(stale []*executor.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *executor.Acquisition
-	// In some reactions, the contender gets the lock and releases it again. The victim then
-	// acquires the free lock before it uses its stale leases. The library's state for the stale
-	// leases, such as a timer, must not end the new lease.
+	// If the contender has taken the lock and released it again, the lock is free. Let the victim
+	// acquire it before it touches its stale leases, and test that the new lease lasts. A faulty
+	// library lets something that is left of a stale lease, such as a timer, end the new lease.
 	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
@@ -151,7 +154,7 @@ func (p *player) installRival() bool {
 	return holding(p.rival())
 }
 
-// awaitLossSignal waits, for a limited time, until the victim knows that the leases of the set have
+// awaitLossSignal waits, for a limited time, until the victim knows that the given leases have
 // ended.
 func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
@@ -172,9 +175,9 @@ func (p *player) handOn() {
 		p.release(own...)
 	}
 	next := p.start(observer, blocking)
-	// If the victim is still waiting, the observer waits beside it, and either may get the lock
-	// first. A grant to the observer shows that the lock was free. The observer then releases the
-	// lock, so that the victim can get it after all.
+	// If the victim has still not got the lock, the victim and the observer now both wait, and either
+	// may get the lock first. A grant to the observer shows that the victim was waiting for a free
+	// lock. The observer then releases the lock, so that the victim can get it after all.
 	if some(open, own) {
 		p.await(p.victimTimeout(), func() bool { return !some(waiting, own) || holding(next) })
 		if holding(next) {
@@ -209,9 +212,10 @@ func (p *player) reuse() {
 		p.takeTurn(victim, subject.Options{Shared: true})
 	}
 	a := p.takeTurn(victim, blocking)
-	// A fault of the store may have left broken connections in the victim's connection pool. The
-	// victim may therefore have lost the lease "a", or failed to release it. The checker excuses
-	// such a failure for limits.StartupTime after the fault. So test again when that time is over.
+	// A fault of the store may have left broken connections in the victim's connection pool. In the
+	// turn above, the victim may therefore have lost its lease, or failed to release it. The checker
+	// excuses such a failure for limits.StartupTime after the fault, so that turn proves nothing.
+	// Take another turn when that time is over.
 	kept := released(a) && !p.superseded(a)
 	reconnecting := p.fault.healedAt + limits.StartupTime - p.Now()
 	if !kept && p.fault.Target == fault.Store && reconnecting > 0 {
@@ -221,10 +225,12 @@ func (p *player) reuse() {
 	p.awaitSilence()
 }
 
-// holdOnOldSession lets the victim take a new lease while its session may still expire because of
-// the fault; see sessionAtRisk. The victim keeps the lease until that risk is over, and the
-// observer waits for the lock meanwhile. The victim may lose this lease only if its session ends,
-// and must then learn of the loss.
+// holdOnOldSession tests a lease that the victim takes after the fault, on a session that may still
+// expire because it missed heartbeats during the fault; see sessionAtRisk.
+//
+// The victim keeps the lease until that risk is over, and the observer waits for the lock meanwhile.
+// If the session does expire, the lease ends with it and the observer gets the lock. The victim must
+// then learn of the loss.
 func (p *player) holdOnOldSession() {
 	a := p.acquire(victim)
 	p.challenge(a)

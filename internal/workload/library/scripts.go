@@ -1,7 +1,8 @@
 package library
 
 // This file plays the hand-written scripts, which script.Scripts lists. They measure the lock, or
-// need more time or more calls than a generated sequence has. No fault is injected into them.
+// need more time or more calls than a generated sequence has. No probe adds a fault to them,
+// although a few of them crash the victim themselves.
 
 import (
 	"errors"
@@ -52,8 +53,9 @@ func (p *player) playScript() {
 	case script.Marathon:
 		p.hold(timing.Marathon(p.Period))
 	case script.MarathonCrash:
-		// A faulty renewal may add a ttl to the time that is left, so that the lease grows ever
-		// longer. A release would hide this bug by ending the lease, so crash the holder instead.
+		// A faulty renewal may add a whole ttl to the time that is left, so that the lease grows ever
+		// longer. Crash the holder after many renewals, and test that the contender gets the lock in
+		// time. A release would hide the bug, because it ends a lease of any length.
 		p.acquire(victim)
 		p.sleep(timing.Marathon(p.Period))
 		p.crash(victim)
@@ -96,8 +98,9 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 // acquire was started by an earlier call of defend.
 func (p *player) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
-		// The victim has already lost the lock. Once the contender has taken over, end all acquires,
-		// as the recovery from a fault does. That includes the victim's late release.
+		// The victim has lost its lease, and another client has been granted the lock. Give the
+		// contender time to get the lock, in case that client was the observer. Then go on as in the
+		// recovery from a fault, in which the victim releases its stale lease.
 		p.awaitTakeover(p.rival())
 		p.resolve()
 		return
@@ -138,8 +141,8 @@ func (p *player) twoThreads() {
 		p.awaitQueued(second)
 	}
 	if holding(second) {
-		// Both threads hold the lock. Begin both releases together, because either release may end
-		// both leases.
+		// Both threads hold the lock, perhaps with a single lease that either release would end. Begin
+		// both releases together, so that neither thread goes on holding a lock that is already free.
 		p.sleep(instant)
 		p.releaseWithin(0, first)
 	}
@@ -147,7 +150,8 @@ func (p *player) twoThreads() {
 }
 
 // longWait makes the victim wait for longer than a fixed lease lasts, and then tests the lease that
-// the victim gets. That exposes a library that counts the lease from the start of the wait.
+// the victim gets. A faulty library computes the lease's expiry when the wait begins, and so gives
+// the victim a lease that has already expired.
 func (p *player) longWait() {
 	held := p.acquire(contender)
 	waiter := p.start(victim, blocking)
@@ -206,14 +210,15 @@ func (p *player) takeOverTogether() {
 func (p *player) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
-		// Few grants are enough, because the simulator interleaves clients only at their requests, so
-		// there are few ways to race.
+		// Few grants are enough in the simulator. It switches between clients only at their requests,
+		// so their calls can interleave in only a few ways.
 		return 100, timing.Burst(p.Period)
 	case p.SendsRequests():
 		return 500, timing.Burst(p.Period)
 	}
-	// Without requests, only chance finds a race. The race may last for one system call, whereas an
-	// acquire and release take milliseconds. So it takes thousands of grants to hit the race.
+	// Lockproof sees no requests of this lock, so it cannot provoke a race by delaying one, and must
+	// hit the race by chance. The race may last for one system call, whereas an acquire and release
+	// take milliseconds. So that takes thousands of grants.
 	return 5000, timing.BlindBurst(p.Period)
 }
 
@@ -221,13 +226,13 @@ func (p *player) burstSize() (grants int32, limit time.Duration) {
 const burstHold = 2 * time.Millisecond
 
 // burst lets all three roles acquire and release the lock as fast as they can, each on a goroutine
-// of its own. That can find a race in which no request is involved. The other probes miss such a
-// race, because they aim their faults at requests.
+// of its own. That can find a race by chance. Other probes provoke a race by delaying a request, so
+// they miss a race that has no request in it.
 func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
-	// A call may have to wait until the burst is over, and then for the last call of each role. A
-	// call that takes longer than that counts as hanging.
+	// An acquire may lose to the other clients for the whole burst, and then have to wait for one
+	// last call of each role. A call that takes longer than that counts as hanging.
 	timeout := limit + script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool
@@ -247,8 +252,9 @@ func (p *player) burst(o subject.Options) {
 			// The acquire failed with an error, so back off as an application would.
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
-			// The lock is held. The library may have refused without asking the store. Such a refusal
-			// takes no simulated time, so without a sleep the loop might never end.
+			// The try was refused. The library may have refused without asking the store, which takes
+			// no simulated time. Without a sleep, the simulated clock would then stand still, and the
+			// burst would never reach its time limit.
 			p.Sleep(time.Millisecond)
 		}
 		hangs.CompareAndSwap(false, !returned)
