@@ -17,7 +17,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Check checks the history h against the default invariants and against the promises in p.
+// Check checks the history h against the default invariants, and against the further guarantees that
+// the lock declares in p.Promises.
 //
 // If h is malformed or p is invalid, every property is Unknown. If ctx is done before the check has
 // finished, the properties that have not been decided are Unknown.
@@ -43,18 +44,23 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 			property.Detail = "malformed history: " + err.Error()
 		case ctx.Err() != nil:
 		case def.Name == verdict.MutualExclusion, def.Name == verdict.Progress && t.IsProbe():
-			// The default invariants decide this property. The function conclude applies them
-			// below.
+			// This property is decided by the rules of the default invariants, which the call of
+			// "conclude" below applies. Until then, the result is only a placeholder.
 			property = verdict.Property{Verdict: verdict.NotApplicable}
 		default:
 			property = checkPromise(ctx, t, def.Name)
 		}
 		property.Name = def.Name
 		property.Class = def.Class
-		// An informational property does not affect the overall verdict. There are two:
-		//   - ProtectedEffectUnfenced, because no lease can keep a paused holder away from a resource
-		//     that ignores fencing tokens;
-		//   - mutual exclusion, if the lock promises FencedOnly and so admits that holders may overlap.
+		// An informational property is reported, but does not affect the overall verdict. Two
+		// properties are marked so here.
+		//
+		// ProtectedEffectUnfenced concerns a resource that ignores fencing tokens. No lease can
+		// protect such a resource: c0 may be paused until its lease has expired, and write when it
+		// resumes.
+		//
+		// Mutual exclusion is informational if the lock promises FencedOnly, because the lock then
+		// admits that holders may overlap.
 		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
 			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
 		v.Properties = append(v.Properties, property)
@@ -85,9 +91,10 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 // Validate returns an error if h is malformed. [Check] refuses a malformed history, because a
 // mistake in the recording would look like a bug in the lock.
 //
-// A process here is a sequence of calls by one thread of a client, and not a process of the
-// operating system. history.Event.Process has its number. The thread continues as a new process
-// after a call whose outcome is unknown. In a valid history:
+// The rules below speak of processes. A process here is a sequence of calls by one thread of a
+// client, and not an operating system process. history.Event.Process has its number. After a call
+// whose outcome is unknown, the thread continues under a new number, because that call may still be
+// in progress. In a valid history:
 //
 //   - Times never decrease. No event has a phase that its operation does not allow.
 //   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
@@ -114,9 +121,9 @@ func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if len(h) > math.MaxInt32 {
 		return nil, errors.New("too many events")
 	}
-	// A history is first checked as if the host had never stalled. So build the index without the
-	// stalls, which would extend the time limits. The timeline keeps the stalls for a second check,
-	// which is made only if the first does not pass.
+	// A history is first checked as if the host had never stalled. So hide the stalls from index.New,
+	// which would extend the time limits for them. The timeline does get the stalls, so that a rule
+	// that fails can be applied again to see whether a stall explains the failure.
 	strict := p
 	strict.Stalls = nil
 	x, err := index.New(&strict, h)

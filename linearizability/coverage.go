@@ -47,9 +47,10 @@ type Coverage struct {
 	// Faults counts the faults that began, by effect. It is nil if there were no faults.
 	Faults map[fault.Effect]int `json:"faults,omitempty"`
 
-	// Uncontended has the latencies of the successful acquires that found no holder and no other
-	// acquire in progress. Such an acquire may still have been delayed by a fault, or by the record
-	// of a holder that had crashed.
+	// Uncontended has the latencies of the successful acquires that began while no client held the
+	// lock and no other acquire was in progress. Such an acquire may still have been slow. For
+	// example, a fault may have delayed it, or it may have waited for a crashed holder's lease to
+	// expire.
 	Uncontended []time.Duration `json:"-"`
 	// Calm is a subset of Uncontended. It covers only the acquires that were invoked after all
 	// faults had healed.
@@ -57,9 +58,10 @@ type Coverage struct {
 	// ContendedWait has the latencies of the successful acquires that found a holder or another
 	// acquire in progress.
 	ContendedWait []time.Duration `json:"-"`
-	// Failover has the times that other clients needed to take over a grant that was never released.
-	// Each time runs from the holder's crash to the next conflicting grant. If the holder did not
-	// crash, the time runs from its last renewal, or from its grant if it never renewed.
+	// Failover has a time for each grant that was never released and that another client took over.
+	// The time ends when the other client gets the lock. It begins at the old holder's crash. If that
+	// holder did not crash, it begins at the holder's last renewal, or at its grant if it never
+	// renewed.
 	Failover []time.Duration `json:"-"`
 	// Handoff has the times from a release to the next grant, if the next holder was already
 	// waiting.
@@ -124,9 +126,9 @@ func (v *Coverage) addFaults(e fault.Effect, n int) {
 // acquires.
 func (v *Coverage) addWaits(l *index.Lock, p *history.Params) {
 	contended := map[*index.Call]bool{}
-	// Visit the acquires in the order in which they began. "holds" and "acquires" have the holds and
-	// the other acquires that are in progress when k begins. Each element is the position in the
-	// history of the event that ends the hold or acquire, or -1 if it never ends.
+	// Visit each acquire k, in the order in which they began. The slices "holds" and "acquires" stand
+	// for the holds and the other acquires that are in progress when k begins. Each element is the
+	// position in the history of the event that ends the hold or acquire, or -1 if it never ends.
 	var holds, acquires []int
 	later := l.Holds // the holds that have not begun yet
 	for _, k := range l.Acquires {
@@ -165,9 +167,9 @@ func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 	}
 }
 
-// permitTakeovers counts the takeovers of a semaphore, which has one permit for each holder that it
-// allows. An exclusive grant is a takeover if, at its time, every permit belongs to an unreleased
-// grant.
+// permitTakeovers counts the takeovers of a semaphore with the given number of permits. It looks only
+// at exclusive grants, each of which needs one permit. If all permits belong to unreleased grants
+// when a further grant is made, one of those must have expired, so the new grant is a takeover.
 func permitTakeovers(l *index.Lock, permits int) int {
 	var held []*index.Grant // the grants that have a permit
 	n := 0
@@ -191,8 +193,9 @@ func permitTakeovers(l *index.Lock, permits int) int {
 // successful release of the earlier grant began before the next grant. After such a release, it is a
 // hand-off if the next holder was already waiting, and otherwise nothing is recorded.
 func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
-	// Some locks report every release as a success. If the lease was already lost, such a release
-	// did not free the lock.
+	// Some locks report every release as a success. If the lease of such a lock was reported lost
+	// before the release, the release did not free the lock. The next grant then counts as a
+	// takeover.
 	lost := before.Lost <= before.Release.From && p.Release == history.ReleaseProvesNothing
 	if before.Release.Succeeded() && before.Release.From <= next.Acquire.To && !lost {
 		if next.Acquire.From <= before.Release.From {
@@ -202,8 +205,9 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 		return
 	}
 	v.Takeovers++
-	// "served" is when the failover begins; see Coverage.Failover. The time of a grant is the return
-	// of its acquire, because a waiting acquire may have been invoked much earlier.
+	// The variable "served" is when the failover begins: at the old holder's grant, its last renewal
+	// or its crash; see Coverage.Failover. For the grant, use the time at which the acquire returned,
+	// because the acquire may have waited for a long time after it was invoked.
 	served := before.Acquire.To
 	for _, k := range before.CallsOf(history.OpRenew) {
 		served = k.From
@@ -211,8 +215,9 @@ func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises)
 	if before.Crash != index.Never {
 		served = before.Crash
 	}
-	// The takeover counts as a failover only if the new holder is another client, the old holder never
-	// tried to release, and the new grant is no earlier than "served".
+	// Record a failover only if the new holder is another client, and the old holder never tried to
+	// release. Also leave it out if its length would be negative, as when the old holder crashed only
+	// after the lock had been taken over.
 	if next.Client != before.Client && before.Release.Phase() == history.PhaseInvalid && next.Acquire.To >= served {
 		v.Failover = append(v.Failover, next.Acquire.To-served)
 	}

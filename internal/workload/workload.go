@@ -24,7 +24,7 @@
 // test, the old workload's probes no longer run for that subject.
 //
 // A workload only names what the checker finds. To test a new property, also add a rule to package
-// linearizability, and perhaps an op to package history; see CONTRIBUTING.md.
+// linearizability, and perhaps a new kind of event (history.Op); see CONTRIBUTING.md.
 //
 // A workload that measures nothing leaves the profile zero. The checker then assumes that a lease
 // lasts for the ttl, is not renewed, and has no loss signal.
@@ -87,8 +87,9 @@ type Defaults struct{}
 // Prepare leaves the scenario as it is.
 func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
 
-// Name blames the fault of the probe and the step in which the fault began. A symptom that follows
-// from the subject's contract is named by ByContract instead.
+// Name normally blames the fault of the probe and the step in which the fault began. There is an
+// exception for a limitation, and for a symptom that another declared contract would allow. Such a
+// symptom is due to the kind of lock or to the server, whichever step was hit; see ByContract.
 func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 	if m, ok := ByContract(r, s); ok {
 		return m
@@ -102,8 +103,9 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 	return words.Title, words.Advice
 }
 
-// Grouping treats two violations with the same symptom as one problem if they are blamed on the
-// same call; see Mechanism.SameCall.
+// Grouping returns the default rule for grouping failures into findings: two violations with the same
+// kind of symptom are one problem if their mechanisms blame the same call, such as the release. See
+// Mechanism.SameCall.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The
@@ -113,7 +115,8 @@ type PlayFunc func(
 ) (*executor.Result, error)
 
 // NewPlayer returns the simplest Player, which calls the given function for each probe. That player
-// keeps no state between probes, and puts them all in MainLane.
+// keeps no state between probes. It schedules all probes alike, as ones that need no special resource
+// (MainLane).
 func NewPlayer(s Setting, play PlayFunc) Player { return funcPlayer{s, play} }
 
 type funcPlayer struct {

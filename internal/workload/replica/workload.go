@@ -26,8 +26,9 @@ type Play func(
 	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *Limiter,
 ) (*executor.Result, error)
 
-// NewPlayer returns a player for the application that s describes. The player calls "play" for each
-// probe. The probes share one Limiter.
+// NewPlayer returns a player for the application s.Subject. The player calls the function "play" for
+// each probe. It passes the same Limiter every time, so that the probes together do not overload the
+// host.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
 	limiter := &Limiter{Busy: s.Busy}
 	limited := func(
@@ -39,8 +40,8 @@ func NewPlayer(s workload.Setting, play Play) workload.Player {
 }
 
 // A player is the workload.Player of an application. Each probe has a server and processes of its
-// own, which end with the probe. So all probes are scheduled alike, and need no separate lanes (see
-// workload.Lane).
+// own, which end with the probe. No probe therefore has to wait for a particular server or process,
+// so the player keeps them all in one scheduling class, workload.MainLane.
 type player struct {
 	workload.Player
 	limiter *Limiter

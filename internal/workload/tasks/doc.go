@@ -15,9 +15,16 @@
 // linearizability) judges the history afterwards.
 //
 // The first run of an application has no fault, and measures the profile (history.Profile) from which
-// all later probes take their timing. A set-up error says that the user's command or flags are wrong.
-// A probe's script is the code that starts the replicas and injects the fault. A fault has an effect,
-// such as a crash, and the probe's reaction selects what else happens while the fault lasts.
+// all later probes take their timing. If that run shows that the user's command or flags are wrong,
+// it ends with a set-up error.
+//
+// A probe with a fault names three things: the fault's effect, such as a crash; the step in which the
+// fault begins, such as [Claim]; and a reaction, which selects what else happens while the fault
+// lasts. The probe's script is the code that starts the replicas and injects the fault.
+//
+// The type group (g in the code) has the replicas of one probe, and its methods make up the script.
+// The script can wait for a condition on the task log (worklog.TaskLog), which lists the tasks seen
+// so far and their task runs. The task log is guarded by the group's mutex, which g.Lock takes.
 //
 // Begin reading at [Play], which runs one probe, and go on with steps.go. The following files play
 // the probes:

@@ -25,8 +25,8 @@ type taskTracker struct {
 	// The field "done" is the pattern of --done. It matches where a task ends, and captures the
 	// task's ID. It is nil if the user gave none.
 	done *regexp.Regexp
-	// log has the events so far, by task. The script waits for conditions on it. The mutex of the
-	// replica.Group guards it.
+	// The field "log" is the task log: the events so far, grouped by task. The group's mutex guards
+	// it.
 	log worklog.TaskLog
 }
 
@@ -58,14 +58,17 @@ func (g *group) taskID(pattern *regexp.Regexp, texts ...string) string {
 // noteTask records that r has begun or finished a task, if one of the texts matches --task or
 // --done. It returns the task's ID, or "" if nothing matched.
 //
-// For a line of output, "texts" has just that line. For a request, it has the request alone, and the
-// request followed by its reply. "at" is the time of the event, or 0 for the current time.
+// For a line of output, the parameter "texts" has just that line. For a request it has two texts,
+// such as "LPOP q" and "LPOP q -> job7", because the user's pattern may be written for the request
+// alone or may include the reply. The parameter "at" is the time of the event, or 0 for the current
+// time.
 func (g *group) noteTask(r *replica.Replica, at int64, texts ...string) string {
 	begun := g.taskID(g.tasks.begins, texts...)
 	done := g.taskID(g.tasks.done, texts...)
 	g.Lock()
-	// A text may match both patterns with the same ID. If r is running that task, the text only ends
-	// the task. Otherwise the text both begins and ends it.
+	// A text may match both patterns with the same ID. For example, --task 'job (\d+)' also matches
+	// "job 7 done". If r is already running that task, the text only ends the task, because a second
+	// beginning would look like a task that ran twice. Otherwise the text both begins and ends it.
 	onlyEnds := begun == done && g.tasks.log.Running(r.Index(), done)
 	g.Unlock()
 	if begun != "" && !onlyEnds {
@@ -86,8 +89,8 @@ func (g *group) noteLine(r *replica.Replica, line string) (op history.Op, record
 // noteRequest records the task that q begins or ends, if any. It returns false if it is too early to
 // tell. Package replica then calls it with q again later.
 func (g *group) noteRequest(q wire.Request) bool {
-	// The transaction of q has not committed yet. Wait for the commit, because the task log could not
-	// take the event back after a rollback.
+	// If q is part of a transaction that has not committed yet, wait. The transaction may still be
+	// rolled back, and an event cannot be removed from the task log once it has been recorded.
 	if q.Outcome() == wire.Applied && q.TookEffect() == 0 {
 		return false
 	}
@@ -102,20 +105,23 @@ func (g *group) noteTaskRequest(q wire.Request) {
 	r := g.Replicas()[q.Client]
 	at := q.Sent
 	if g.requests.MatchesReply(q) {
-		// The task came with the reply. A blocking request such as BLPOP may have been sent long
-		// before the task existed, so give the event the current time.
+		// The pattern matched only together with the reply, as in "BLPOP q 0 -> job7". Such a
+		// blocking request may have been sent long before the task existed. So give the event the
+		// current time, and not the time at which q was sent.
 		at = g.Now()
 	}
-	// The proxy's log shortens long values, and marks the cut with "..". A shortened ID is a set-up
-	// error, because the checker could take two tasks for one that ran twice.
+	// The proxy's log shortens long values, and marks the cut with "..". Two IDs that differ only in
+	// the part that was cut would look the same, and the checker would report one task that ran
+	// twice. So a shortened ID is a set-up error.
 	if id := g.noteTask(r, int64(at), q.Text, q.Text+replica.Arrow+q.Reply); strings.Contains(id, "..") {
 		g.Stop(g.Failure(r, "the ID %s is shortened in the text of its request, and could be mistaken for another; "+
 			"use IDs of fewer than 20 characters, or match lines of output", id))
 	}
 }
 
-// tasksShow reports whether the log of the tasks so far satisfies the condition. It holds the group's
-// lock during the call, so the condition may call a replica's StatusLocked, but not its Status.
+// tasksShow reports whether the task log satisfies the condition. It calls the condition with the
+// group's mutex held. To read a replica's state, the condition must therefore use the method
+// StatusLocked. The method Status takes the same mutex, and would deadlock.
 func (g *group) tasksShow(condition func(*worklog.TaskLog) bool) bool {
 	g.Lock()
 	defer g.Unlock()

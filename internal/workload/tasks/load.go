@@ -19,7 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/worklog"
 )
 
-// A load is the state of the --load command. The group's lock guards it.
+// A load is the state of the --load command. The group's mutex guards it.
 type load struct {
 	// The pattern "submits" matches the lines with which the load reports a submitted task, and
 	// captures the task's ID. It is nil if no such pattern is known.
@@ -33,9 +33,10 @@ type load struct {
 	paused bool
 }
 
-// The method "ignored" returns the last line of the load that has a digit but does not match
-// l.submits, or "" if there is none. Such a line may name a task that the history lacks, so the
-// report shows it to the user. l.submits must not be nil.
+// The method "ignored" returns the last line of the load's output that has a digit but does not match
+// l.submits, or "" if there is none. The digit may be part of the ID of a submitted task. That
+// submission was not recorded, so the checker would not notice if the task never began. The report
+// shows the line to warn the user. l.submits must not be nil.
 func (l *load) ignored() string {
 	for _, line := range slices.Backward(l.printed) {
 		if hasDigit(line.Detail) && !l.submits.MatchString(line.Detail) {
@@ -46,7 +47,7 @@ func (l *load) ignored() string {
 }
 
 // pollInterval is the time between two tests of a condition on the task log. Such a condition looks
-// at all tasks, so it is polled rather than tested after every event.
+// at all tasks, so it would be too slow to test it after every event.
 const pollInterval = 50 * time.Millisecond
 
 // loadMustWait reports whether the load must submit no tasks for now, because the script has paused
@@ -54,13 +55,15 @@ const pollInterval = 50 * time.Millisecond
 func (g *group) loadMustWait() bool {
 	// The replicas are behind if this many submitted tasks have not begun.
 	const maxWaiting = 10
-	// Tasks that seem to be waiting may in fact be lost, and would hold up the load forever. So the
-	// load resumes once no task has been submitted or has begun for this long.
+	// A task that seems to be waiting may in fact be lost. Enough lost tasks would make the replicas
+	// seem behind forever. So the load resumes once this much time has passed in which it has
+	// submitted no task, and none of its tasks has begun.
 	const quiet = 2 * time.Second
 	return g.tasksShow(func(l *worklog.TaskLog) bool {
-		// Pass an empty profile on purpose, in place of the measured one. Unfinished then returns
-		// only the tasks that have not begun, and BacklogEnd considers only the tasks that the load
-		// has reported.
+		// The two methods of the task log below take a profile, which changes what they count. Pass
+		// an empty profile on purpose. It says that the ends of tasks are not seen, so Unfinished
+		// returns only the tasks that have not begun. Given the empty profile, BacklogEnd returns the
+		// last time at which a task that the load has reported began for the first time.
 		var beginsOnly history.TaskProfile
 		behind := len(l.Unfinished(beginsOnly, history.Forever)) >= maxWaiting
 		return g.load.paused || behind && g.Now() < max(g.load.last, l.BacklogEnd(beginsOnly))+quiet
@@ -92,9 +95,9 @@ func (g *group) readLoad(line string) {
 	}
 }
 
-// noteSubmission adds a submission to the history if a line of the load matches g.load.submits. The
-// ID must contain a digit, so that a word such as OK is not taken for a task. The group must be
-// locked.
+// noteSubmission adds a submission to the history if line.Detail, which is a line of the load's
+// output, matches g.load.submits. The captured ID must contain a digit, so that a word such as OK is
+// not taken for a task. The caller must hold the group's mutex.
 func (g *group) noteSubmission(line history.Event) {
 	if id := g.taskID(g.load.submits, line.Detail); hasDigit(id) {
 		e := history.Event{At: line.At, Op: history.OpSubmit, Phase: history.Info, Task: id}
@@ -121,12 +124,14 @@ func (g *group) learnSubmissions() {
 	}
 }
 
-// submitPattern returns a regular expression for the lines with which the load reports its tasks. The
-// expression has one group, which captures the ID. The result is nil if no pattern is found.
+// submitPattern returns a regular expression for the lines with which the load reports its tasks,
+// given the load's output and the tasks that have been seen. The expression captures the ID. The
+// result is nil if no pattern is found.
 //
-// Each line with the ID of a known task yields a candidate pattern. One match may be chance, so the
-// result is the first candidate that also captures the ID of a second task. For example, the line
-// "sent 1" of task 1 yields a candidate, and the line "sent 2" of task 2 confirms it.
+// Each line that contains the ID of one of the given tasks yields a candidate pattern. But a line may
+// contain an ID by chance, so the result is the first candidate that also captures the ID of a second
+// task. For example, the line "sent 1" of task 1 yields a candidate, and the line "sent 2" of task 2
+// confirms it.
 func submitPattern(lines history.Events, tasks []*worklog.Task) *regexp.Regexp {
 	var patterns []*regexp.Regexp // the candidates from the lines of earlier tasks
 	for _, t := range tasks {

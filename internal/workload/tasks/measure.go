@@ -1,8 +1,8 @@
 package tasks
 
-// This file has the first run of an application with tasks. The run has no fault. It serves to
-// measure the profile, from which all later probes take their timing, and to find mistakes in the
-// user's patterns and load. The file ends with functions that tell what a fault did to a task.
+// This file has the script of an application's first run. That run has no fault. It measures the
+// profile, from which all later probes take their timing, and finds mistakes in the user's patterns
+// and load. The file ends with functions for later runs, which tell what a fault did to a task.
 
 import (
 	"cmp"
@@ -24,15 +24,15 @@ const sampleTasks = 10
 // watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
 // in the set-up, it stops the script with a set-up error.
 func (g *group) firstRun() {
-	// Let one replica run alone at first. Some replies are ambiguous: a 0 from the server may be a
-	// refusal or an ordinary result. Nobody competes with a lone replica, so the classifier
-	// g.requests can use this time to learn which ambiguous replies are ordinary.
+	// Let one replica run alone at first, so that g.requests can learn what ambiguous replies mean.
+	// For example, a Redis script may return 0 to refuse a request, or as its normal result. Nobody
+	// competes with a lone replica, so a 0 that it keeps getting is taken to be a normal result.
 	first := g.Replicas()[0]
 	g.startFirst(replica.FirstUnits)
 	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
 	g.learnSubmissions()
-	// Stop the classifier's learning before the other replicas start. From then on, an ambiguous
-	// reply may mean that the first replica has lost the race for a task.
+	// Stop g.requests from learning before the other replicas start. From then on, the first replica
+	// can lose a race for a task, so an ambiguous reply may really be a refusal.
 	g.requests.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
@@ -82,10 +82,12 @@ func (g *group) measureTasks() (m history.Work) {
 	}
 	process := runs[0].Process
 	m.Startup = history.Duration(runs[0].From - process.From)
-	// The application is a job, like a cron job, if the process that took the first task has exited
-	// successfully.
+	// An application is called a job if it exits when it has done its work, as a cron job does. Take
+	// it for a job if the process that took the first task has exited successfully.
 	m.Job = process.To != history.Forever && !process.Failed
-	// If a process of a job has failed, assume that it failed because another process held the lock.
+	// Some jobs exit with an error if they find the lock held, as "flock --nonblock" does. If a
+	// process of a job has failed in this run, assume that this was the reason. The checker then
+	// excuses a replica that fails before it has worked.
 	failed := func(r *replica.Replica) bool { return r.StatusLocked().Failures > 0 }
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
 	measureRequests(&m.Tasks, requests, runs, g.Secrets())
@@ -150,12 +152,15 @@ func TooShort(m history.TaskProfile) bool { return m.Ends && m.Length.D() < 2*li
 // while the victim runs a task, can miss in this way.
 func missedTask(r *executor.Result) bool {
 	p := r.Scenario.Probe
-	// A fault that is aimed at a request never counts as too late. Nor does a fault among tasks
-	// that are too short to hit, because repeating the probe would not help.
+	// A fault that waits for a particular request cannot come too late, because that request sets it
+	// off. If the tasks are too short to hit, a miss is not reported either, because repeating the
+	// probe would only miss again.
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {
 		return false
 	}
 	t, _ := Redelivery(r)
-	// A crash has also come too late if the victim finished the task just before its process died.
+	// The fault missed if the victim was running no task. A crash also missed if the victim still
+	// finished its task, in the moment between the injection of the crash and the death of its
+	// process.
 	return t == nil || p.Fault.Effect == fault.Crash && t.Runs[0].To != history.Forever
 }

@@ -21,19 +21,23 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. The
-// mechanisms do not name the step in which a fault began, because the fault may last through all
-// steps.
+// taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. That field
+// says what is blamed for a failure, which in other workloads can be the step in which the fault
+// began. Here that step proves little. For example, a partition that begins between tasks may do its
+// harm during a later claim.
 const taskCall = "task"
 
-// The constant "crashed" is the kind of fault that a mechanism blames if a replica was killed. The
-// more general workload.InterruptedCall would also cover lost messages, but a crash and a lost
-// message harm a task in different ways.
+// The constant "crashed" is the kind of fault that a mechanism blames if a replica was killed. By
+// default, a crash and a lost message are both called workload.InterruptedCall. This workload keeps
+// them apart, because they harm a task in different ways and so are separate problems.
 const crashed workload.Trigger = "crashed"
 
-// taskFault returns the fault that is blamed for the symptom s of r. That is the zero Fault if the
-// symptom came before the fault began. Otherwise, if the victim got SIGTERM during the fault, the
-// signal is blamed.
+// taskFault returns the fault that is blamed for the symptom s of the run r. That is normally the
+// probe's fault. It is the zero Fault if the symptom came before the fault began.
+//
+// In a probe with the reaction replica.Terminated, the fault only delays a reply, so that the script
+// can send SIGTERM while the victim waits for that reply. The signal is then blamed, and not the
+// delay.
 func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
 	switch p := r.Scenario.Probe; {
 	case !slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault && e.Time() <= s.At }):
@@ -45,7 +49,8 @@ func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
 	}
 }
 
-// Name returns the mechanism of a symptom. The mechanism blames the kind of the fault, and no step.
+// Name returns the mechanism of the symptom s of the run r. The mechanism says which kind of fault is
+// to blame, but not in which step that fault began; see taskCall.
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	f := taskFault(r, s)
 	kills := map[fault.Effect]workload.Trigger{
@@ -55,15 +60,18 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
 	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
-		// The symptom is a limitation that the user's --delivery allows. For example, at-least-once
-		// allows a task to run twice. Which fault caused the symptom then does not matter.
+		// s.Lacks is set only for a limitation. Unless the server broke its own guarantees, a
+		// limitation is something that the user's --delivery allows. For example, at-least-once
+		// allows an interrupted task to run twice. That is so for any fault, so blame no particular
+		// one.
 		m.Trigger = workload.AnyFault
 	}
 	return m
 }
 
-// Grouping lists a violation under the finding of a simpler probe in two cases: both have the same
-// mechanism, or the simpler probe shows the same symptom without any fault.
+// Grouping returns the rules by which failures are grouped into findings. If two probes show the same
+// symptom, the failure of one is listed under the finding of the simpler probe in two cases: the two
+// failures have the same mechanism, or the simpler probe's failure needed no fault at all.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{
 		IDPerProbe:       true,

@@ -1,7 +1,7 @@
 package tasks
 
-// This file measures how long an interrupted task waits, plans the probes of probes.go, and tells
-// the user what those probes cannot test.
+// This file measures how long it takes after a crash until the interrupted task begins again. It also
+// plans the probes that probes.go lists, and tells the user what those probes cannot test.
 
 import (
 	"cmp"
@@ -34,8 +34,9 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a
-// replica crashes during a task. It stores in m.Takeover and m.Lease how long that task waited
-// until it began again. If the task never began again, both are the ttl, and m.Permanent is set.
+// replica crashes during a task. It stores the time from the crash until that task began again in the
+// profile m, as both m.Takeover and m.Lease. If the task never began again, it stores the ttl in both
+// fields, and sets m.Permanent.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
 ) (*executor.Result, error) {

@@ -20,8 +20,8 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. Play first waits until the limiter admits the probe.
-// Its errors are those of replica.Group.Play.
+// the caller must still pass to the checker. Play first waits until l, which limits how many probes
+// run side by side, lets the probe start. Its errors are those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire, or came too late to
 // interrupt a task. Otherwise the status is empty.
@@ -56,9 +56,9 @@ func Play(
 // Params returns the parameters with which the history of the probe s.Probe is checked; see
 // replica.Params. s must have an application.
 //
-// If the length of the application's lease is unknown, s.TTL stands in for it. The measured time
-// until an interrupted task begins again (Profile.Takeover) would be a poor estimate. A queue may
-// hand a task out again long after the lease has expired.
+// If the length of the application's lease is unknown, s.TTL stands in for it. Params does not use
+// the measured time until an interrupted task begins again (Profile.Takeover), because that time can
+// be much longer than the lease. For example, a queue may look for expired leases only once a minute.
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
@@ -66,7 +66,8 @@ func Params(s scenario.Scenario) history.Params {
 }
 
 // A group is the replicas of one probe of an application with tasks. Its methods make up the probe's
-// script; replica.Group says how a script deals with errors.
+// script. They return no errors: a method that cannot go on calls g.Stop. After that, waits return at
+// once and no fault is injected, so the script quickly runs to its end.
 type group struct {
 	*replica.Group
 	// app is the application, with its secrets unmasked.
@@ -76,8 +77,9 @@ type group struct {
 	// lease is the length of the application's lease, or a substitute if the length is unknown; see
 	// Params. Many waits of a script are derived from it.
 	lease time.Duration
-	// requests classifies the replicas' requests. A request that begins or ends a task counts as
-	// work, and every other request counts as one of the lock's requests.
+	// The field "requests" sorts the replicas' requests into two classes. A request that matches
+	// --task or --done counts as work. The other requests are assumed to belong to the application's
+	// lock.
 	requests *replica.Classifier
 	// tasks follows the application's tasks.
 	tasks taskTracker

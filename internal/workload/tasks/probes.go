@@ -30,9 +30,10 @@ const (
 	Ack = "ack"
 )
 
-// In the reaction "resets", a partition begins with a reset of all the victim's connections. The
-// victim's new connections are accepted, get no answer, and are later reset too. This imitates a
-// load balancer that has lost its servers.
+// In a probe with the reaction "resets", the fault is a partition, and the script also resets the
+// victim's open connections when the partition begins. If the victim connects again, the new
+// connection is accepted, gets no answer, and is later reset too. This imitates a load balancer that
+// has lost its servers.
 const resets script.Reaction = "resets"
 
 // taskEffects has the effects that are probed at a replica in each step, the simplest first. If
@@ -44,8 +45,8 @@ var taskEffects = map[string][]fault.Effect{
 		fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply,
 	},
 	Idle: {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
-	// A fault of a claim fires only after the server has replied. Only the reply shows whether the
-	// request has claimed a task or found none.
+	// The effects in the step Claim all begin after the server has replied. A request that claims a
+	// task looks just like a poll that finds none, so only the reply shows which request to hit.
 	Claim: {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
 	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
 }
@@ -76,9 +77,10 @@ func Probes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
-	// Add the probes in which a replica's clock is wrong. Such a replica may mistake a valid claim
-	// for an expired one. In these probes the script also delays acknowledgments, so that tasks stay
-	// claimed for longer and the mistake has more time to happen.
+	// Add two more probes with a wrong clock. A replica with a wrong clock may take another replica's
+	// valid claim for an expired one, and run that task a second time. That can happen only while a
+	// task is claimed. So in these probes the script also delays acknowledgments, which keeps tasks
+	// claimed for longer. They have the step Ack for that reason.
 	if p.Profile.Work.Tasks.Ack != "" {
 		at := script.Point{Step: Ack, Index: 1}
 		probes = append(probes, probesAtTime(fault.Fault{Effect: fault.ClockOffset}, at, lease)...)
@@ -99,8 +101,9 @@ func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.
 		p.Fault.Amount = int64(timing.TaskClockShift(lease))
 		other.Fault.Amount = -p.Fault.Amount
 	case replica.BreaksConnections(f), f.Effect == fault.Crash && at.Step == Work:
-		// The second probe has the reaction script.Long. If the fault breaks connections, it then
-		// lasts for longer. If the fault is a crash, the victim is not restarted; see StaysDown.
+		// The second probe has the reaction script.Long. For a fault that breaks connections, that
+		// reaction makes the fault last for longer. For a crash, it means that the victim is not
+		// restarted; see StaysDown.
 		other.Reaction = script.Long
 	case f.Effect == fault.Partition && at.Step == Idle:
 		other.Reaction = resets
@@ -129,13 +132,14 @@ func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	case fault.Crash, fault.Pause:
 		p.Fault.Moment = fault.Applied
 	case fault.DelayReply:
-		// A delay gives another replica more time to claim the same task. The delay must be brief.
-		// After a long delay the claim might have expired, and the checker would then excuse a second
-		// task run.
+		// While the victim waits for the reply, another replica has more time to claim the same task,
+		// which a correct application must prevent. Keep the delay brief. In a long delay the
+		// victim's claim might expire, so even a correct application could run the task twice, and
+		// the checker would have to excuse that.
 		p.Reaction = script.Brief
 	case fault.Terminate:
-		// SIGTERM cannot be triggered by a request. So the fault holds back the reply instead, and
-		// the script sends the signal while the victim waits for that reply.
+		// A fault cannot send SIGTERM at a particular request. So use a fault that delays the reply
+		// to that request. The script then sends the signal while the victim waits for the reply.
 		p.Fault.Effect = fault.DelayReply
 		p.Reaction = replica.Terminated
 	}

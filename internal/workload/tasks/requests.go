@@ -25,9 +25,10 @@ import (
 	"github.com/lockproof/lockproof/internal/worklog"
 )
 
-// A requestKinds gives each request a kind: a name that is the same for all requests that do the same
-// thing for different tasks. The kind of a commit depends on the request before it, so a requestKinds
-// must see each replica's requests in their order. It is safe for concurrent use.
+// A requestKinds computes the kinds of requests. A kind is a name that is the same for all requests
+// that do the same thing for different tasks. The kind of a commit depends on the request before it,
+// so pass each replica's requests in the order in which they were sent. A requestKinds is safe for
+// concurrent use.
 type requestKinds struct {
 	// secrets masks the secrets in a kind, because kinds are saved in the profile.
 	secrets *redact.Redactor
@@ -36,8 +37,8 @@ type requestKinds struct {
 	withReply bool
 
 	mu sync.Mutex // guards previous
-	// This array has, for each replica, the kind of its last request. The start and the commit of a
-	// transaction do not count.
+	// This array has, for each replica, the kind of its last request other than the start or the
+	// commit of a transaction.
 	previous [script.Roles]string
 }
 
@@ -68,9 +69,10 @@ func (k *requestKinds) of(q wire.Request) string {
 	return kind
 }
 
-// scriptText matches the summary of a Redis script that the log puts in parentheses before the
-// arguments. The log has that summary only if it saw a replica load the script, so the same request
-// may appear both with and without it. A kind therefore leaves the summary out.
+// scriptText matches the summary of a Redis script in the text of a request. The proxy's log puts
+// that summary in parentheses before the arguments, but only if it has seen a replica load the
+// script. So the same request may appear both with and without a summary. The summary is removed, so
+// that both forms get the same kind.
 var scriptText = regexp.MustCompile(`^ \(.*\)`)
 
 // foundNothing is appended to the kind of a request that was refused or got an empty reply, if
@@ -101,9 +103,10 @@ func Requests(m history.TaskProfile, step string) []string {
 	return strings.FieldsFunc(map[string]string{Claim: m.Claim, Ack: m.Ack}[step], func(c rune) bool { return c == '\n' })
 }
 
-// chooseRequests returns the function by which the proxies recognize the requests that the fault of
-// p is aimed at. That function gives those requests the class fault.ChosenRequests. All others get
-// fault.AllRequests, which here means no particular class.
+// chooseRequests returns a function that recognizes the requests at which the fault of p is aimed.
+// The proxies call that function to get the class of a request. It returns fault.ChosenRequests,
+// which is the class that sets off the fault, if the request has the kind that p.Point selects (see
+// Requests). Otherwise it returns fault.AllRequests, which here means no particular class.
 func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}
 	all := Requests(p.Profile.Work.Tasks, p.Point.Step)
@@ -121,8 +124,9 @@ func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request)
 func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*worklog.TaskRun, secrets *redact.Redactor) {
 	// A request must be this close to a task run to count as a part of the claim or acknowledgment.
 	const reach = 5 * limits.WorkSlack
-	// readDelay is how late a line of output may be recorded. The line that ends a task can therefore
-	// seem to come after the request that acknowledges the task.
+	// readDelay is how late a line of output may be recorded. For example, c0 prints "done 7" and
+	// then acknowledges task 7, but the line is read only after the acknowledgment was sent. So the
+	// search for an acknowledgment begins readDelay before the recorded end of a task run.
 	const readDelay = limits.WorkSlack
 	beforeRun := func(q wire.Request, r *worklog.TaskRun) time.Duration { return r.From - q.Answered }
 	claim := closeRequests(requests, runs, reach, &requestKinds{secrets: secrets, withReply: true}, beforeRun)
@@ -140,13 +144,13 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 	m.Ack = strings.Join(ack, "\n")
 }
 
-// closeRequests returns the kinds of requests that are close in time to most of the task runs, the
-// closest kind first. There must be at least one task run.
+// closeRequests returns the kinds of requests that usually come near a task run in time, the nearest
+// kind first. There must be at least one task run.
 //
-// A request is close to a task run if both belong to the same replica, and distance(request, run)
-// is at least 0 and less than "reach". The function "distance" decides on which side of a task run
-// to look. For example, to find claims it returns how long before the task run the request was
-// answered.
+// A request is close to a task run if both belong to the same replica, and distance(request, run) is
+// at least 0 and less than the parameter "reach". The function "distance" decides on which side of a
+// task run to look. For example, to find claims it returns how long before the task run the request
+// was answered.
 func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.Duration, kinds *requestKinds,
 	distance func(wire.Request, *worklog.TaskRun) time.Duration) []string {
 	// A kind is left out if it has more than this many requests per task run. It is probably a poll,
@@ -175,10 +179,10 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
-		// A scheduler may fetch a task long before it runs the task. So a kind that looks like such a
-		// fetch is returned even if it is not close. It looks like a fetch if it sometimes finds
-		// nothing (which is a separate kind), and finds something at least about once for every two
-		// task runs.
+		// A scheduler may fetch a task long before it runs the task. The fetch is then part of the
+		// claim, although it is not close to the task run. So return a kind at any distance if it
+		// looks like a fetch: the same request sometimes finds nothing (it then has the suffix
+		// foundNothing), and it finds something more than once for every two task runs.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
 		// The usual distance is chosen so that two thirds of the task runs have a request of this
 		// kind at that distance or closer.

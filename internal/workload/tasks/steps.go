@@ -27,9 +27,10 @@ func (g *group) play() {
 	} else {
 		g.steps()
 	}
-	// ErrStuck means that no new task began in time. If a task was waiting, the checker reports a
-	// violation. But if the load has stopped submitting tasks, the checker finds nothing wrong.
-	// Record a skip, so that the probe does not pass in that case. A skip hides no violation.
+	// ErrStuck means that no new task began in time. Either the replicas ignored a waiting task, or
+	// the load stopped submitting tasks. In the first case the checker reports a violation. In the
+	// second it finds nothing wrong, although the probe was cut short. So record a skip, an event
+	// that keeps the probe from counting as a pass. The checker still reports any violation.
 	if errors.Is(g.Stopped(), replica.ErrStuck) {
 		g.Skip("no task began any more; --load must keep submitting them, or exit after an error")
 	}
@@ -50,8 +51,9 @@ func (g *group) steps() {
 		g.drain()
 		return
 	}
-	// The checker may allow a task to run twice if the first attempt was close to a fault. So let
-	// some tasks finish well before the fault. If one of those runs again, that is a violation.
+	// Let some tasks finish well before the fault. If a task runs again after finishing just before a
+	// fault, the checker may excuse that, because the fault may have blocked its acknowledgment. A
+	// task that finished well before has no such excuse, so a second task run is a violation.
 	g.Wait(limits.TaskMargin(g.Params()))
 	g.WaitBySeed(g.period())
 	g.disturbTask()
@@ -92,22 +94,23 @@ func (g *group) startFirst(n int) {
 	}
 }
 
-// startOthers starts the other replicas, and waits until they are ready to take tasks. The argument
-// is the time between two tasks.
+// startOthers starts the other replicas, and waits until they are ready to take tasks. The parameter
+// "every" is the time between two tasks.
 //
 // The starts are spread over that time, as in a rolling deployment, because schedulers that start
-// together also wake up together. They would then all try the lock while the winner still holds it,
-// and a lock that is released too soon would seem to work.
+// together also wake up together, which can hide a bug. For example, c0 takes the lock for a periodic
+// task, runs the task, and releases the lock too soon. If c1 wakes up at the same moment as c0, it is
+// refused, and all seems well. If c1 wakes up later, it gets the lock and runs the task again.
 func (g *group) startOthers(every time.Duration) {
 	for _, r := range g.Replicas()[1:] {
 		g.Wait(every / script.Roles)
 		r.Start()
 	}
 	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
-	// AwaitAsking waits for each replica's first request for a lock. If the backend has no server,
-	// it waits only for the start of each process. So also wait until each replica has begun a
-	// task, exited, or made a request since its start. Without a server, a request is a system call
-	// on the replicas' shared directory.
+	// If the backend has no server, AwaitAsking has waited only until each process was started, and
+	// the process may not be ready yet. So also wait until each replica has begun a task, exited, or
+	// made a request since its start. Without a server, a request is a system call on the replicas'
+	// shared directory.
 	starting := func(r *replica.Replica) bool {
 		s := r.Status()
 		return s.Asked <= s.Started && s.Units+s.Exits == 0
@@ -135,8 +138,8 @@ func (g *group) awaitTasks(n int) {
 	}
 }
 
-// awaitIdle waits until r has had no task for a moment, which gives r the time to acknowledge its
-// last task. The wait is limited, because a replica may always be busy.
+// awaitIdle waits until a short time has passed in which r has run no task, so that r has probably
+// acknowledged its last task. It gives up after a while, because a replica may always be busy.
 func (g *group) awaitIdle(r *replica.Replica) {
 	m := g.probe.Profile.Work
 	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *worklog.TaskLog) bool {
@@ -177,14 +180,14 @@ func (g *group) disturbTask() {
 	f := g.probe.Fault
 	m := g.probe.Profile
 	struck := g.Now()
-	// By default, a fault lasts until the victim's claims have expired and other replicas could take
-	// its tasks.
+	// Decide how long the fault lasts. The default, in the variable "lasts", is long enough for the
+	// victim's claims to expire and for other replicas to take its tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
 	case !g.Fired(), faultinfo.Instant(f):
 		// The fault has not fired, or is over already.
 	case g.probe.Reaction == replica.Terminated:
-		// The victim is waiting for a delayed reply. Send SIGTERM, and give the victim's signal
-		// handler time to run before the reply is delivered.
+		// In this reaction the fault delays a reply, for which the victim is now waiting. Send
+		// SIGTERM, and give the victim's signal handler time to run before the reply is delivered.
 		victim.KeepDown()
 		g.Inject(fault.Fault{Effect: fault.Terminate, Target: victim.Index()}, nil)()
 		g.Wait(2 * limits.WorkSlack)
@@ -208,8 +211,8 @@ func (g *group) disturbTask() {
 		// Let the fault last for longer than most clients go on retrying.
 		g.Wait(limits.StartupTime + timing.NextTasks(m.Work.Every.D()))
 	case replica.BreaksConnections(f):
-		// This fault has a long probe and a short one. The long probe has the reaction script.Long,
-		// so this is the short one.
+		// A fault that breaks connections has two probes. The case above plays the long one, and this
+		// case plays the short one.
 		g.Wait(timing.BriefFault(limits.TaskMargin(g.Params())))
 	default:
 		g.Wait(lasts)
@@ -218,9 +221,9 @@ func (g *group) disturbTask() {
 	if !StaysDown(*g.probe) {
 		g.Restart(victim)
 	}
-	// Later probes need to know how long an interrupted task waits for another replica. If neither
-	// the profile nor --ttl gives that time, measure it now: wait until the victim's task ends or
-	// begins again.
+	// If m.Takeover is still 0, this run must measure how soon an interrupted task begins again.
+	// Without --ttl, the script's other waits are based on a guess at the lease, and may end before
+	// that happens. So wait until the victim's task ends or begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
 		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
 			t := l.Interrupted(victim.Index(), struck)
@@ -232,9 +235,10 @@ func (g *group) disturbTask() {
 // delayNextAck briefly delays the next acknowledgment of any replica, and reports whether an
 // acknowledgment came in time to be delayed.
 //
-// The delay keeps a task claimed for longer while a replica's clock is wrong. A wrong clock may do
-// harm only if one replica looks for expired claims while another replica has a task. Without the
-// delay, a short task might always be over before the next such search.
+// The delay helps to expose the harm of a wrong clock. For example, c0's clock is ahead, so when c0
+// looks for expired claims, it takes away a task that c1 has validly claimed. That can happen only if
+// c0 looks before c1 has acknowledged the task. With short tasks, c0 might never look at such a
+// moment unless the acknowledgment is delayed.
 func (g *group) delayNextAck() bool {
 	f := probeAtRequest(fault.DelayRequest, g.probe.Point).Fault
 	m := g.probe.Profile.Work
@@ -253,10 +257,12 @@ func (g *group) delayNextAck() bool {
 // strike chooses a victim, injects the probe's fault at the moment that the step calls for, and
 // waits until the fault has fired. It returns the victim, and a function that ends the fault.
 //
-// The victim may never send the request that the fault waits for, so strike makes up to sampleTasks
-// attempts. If all of them fail, g.Fired stays false.
+// A fault that is aimed at a request fires only if the victim sends that request, which it may never
+// do. So strike makes up to sampleTasks attempts, and chooses the victim anew for each. If all of
+// them fail, g.Fired stays false.
 func (g *group) strike() (victim *replica.Replica, end func()) {
-	// For each victim, strike waits about as long as the replicas need to begin this many tasks.
+	// In each attempt, strike waits for the fault to fire for about as long as the replicas need to
+	// begin this many tasks.
 	const turns = 3
 	f := g.probe.Fault
 	m := g.probe.Profile.Work
@@ -266,9 +272,9 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		victim = g.nextTaker(g.Replicas()...)
 		switch {
 		case faultinfo.Impact(f) == faulttable.Skews:
-			// Only the first replica has a clock that can be set. Wait until that replica begins a
-			// task, because the clock can be set only while a process is running. An application that
-			// exits after its tasks may have no process in between.
+			// Only the first replica has a clock that can be set, so it must be the victim. The clock
+			// can be set only while the replica has a process, and an application that exits after
+			// its tasks may have none between tasks. So wait until the replica begins a task.
 			victim = g.Replicas()[script.Victim]
 			g.Until(sampleTasks*m.Every.D(), g.Progressed(victim))
 		case g.probe.Point.Step == Idle:
@@ -279,10 +285,10 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		if f.Target != fault.Store {
 			f.Target = victim.Index()
 		}
-		// If the fault kills the victim, keep the victim from being restarted while the fault
-		// lasts. Do not do so yet if the fault waits for a request, because the victim may need a
-		// new process to send that request. When such a fault fires, replica.Replica.Crash prevents
-		// the restart.
+		// If the fault kills the victim, keep the victim from being restarted while the fault lasts.
+		// A fault that waits for a request is an exception. The victim's process may exit normally
+		// before it sends that request, and must then be restarted, or the fault would never fire.
+		// Such a fault turns off the restarts itself when it fires; see replica.Replica.Crash.
 		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
@@ -302,9 +308,10 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 // enough time for them. It marks this period, called the drain, in the history. The checker counts a
 // task as lost if the task was known before the drain and is still unfinished after it.
 func (g *group) drain() {
-	// The replicas get slightly longer than the checker's limit for a task. This timeout starts
-	// anew while they work off a backlog, so "rounds" limits the whole drain, in multiples of the
-	// timeout. At that limit, "drain" gives up and records a skip.
+	// The drain normally ends after at most one timeout, which is slightly longer than the checker's
+	// limit for a task. But the timeout starts anew while the replicas work off a backlog, which
+	// might never end. So after this many timeouts in all, the drain gives up, and records that the
+	// probe does not count as a pass.
 	const rounds = 10
 	if g.Stopped() != nil {
 		return
@@ -327,7 +334,8 @@ func (g *group) drain() {
 			left = g.Driver().Timer(timeout)
 		}
 		awaited := l.Unfinished(m, began)
-		// With at-most-once delivery, a task whose process has died will never finish.
+		// With at-most-once delivery, a task whose process has died will never finish, so do not wait
+		// for it.
 		if p.Contract.Delivery == history.AtMostOnce {
 			awaited = slices.DeleteFunc(awaited, (*worklog.Task).Abandoned)
 		}
@@ -354,7 +362,8 @@ func (g *group) tryEachAlone() {
 			}
 		}
 		// A healthy replica may have got no task merely because the others are faster. So kill the
-		// replicas that have taken one. Do so between tasks, so that no task is interrupted.
+		// replicas that have taken one, which leaves the next tasks to the rest. Kill each between
+		// tasks, so that no task is interrupted.
 		left = slices.DeleteFunc(left, func(r *replica.Replica) bool {
 			if !took(r) {
 				return false

@@ -1,7 +1,8 @@
 // Package timing is the table of the times by which probes act: how long they wait, how often they
-// try the lock, and how large their faults are. Nearly every entry is a multiple or a fraction of a
-// time that belongs to the lock, so that the same probes suit a lease of a second and of a minute.
-// The limits by which a history is judged are in a table of their own, package limits.
+// try the lock, and how large their faults are. Each function is one entry of the table. Nearly every
+// entry is a multiple or a fraction of a time that belongs to the lock, such as its ttl, so that the
+// same probes suit a lease of a second and a lease of a minute. The limits by which a history is
+// judged are in a table of their own, package limits.
 //
 // The name of an entry's parameter says what the entry is a multiple of:
 //
@@ -27,13 +28,15 @@ import "time"
 // lets the history show that the limit was exceeded, and not merely reached.
 func Beyond(limit time.Duration) time.Duration { return time.Duration(float64(limit) * 1.125) }
 
-// MaxStretch is the most that is added to a wait to make up for stalls of the host. limit is the
-// normal length of the wait. With this bound, a probe ends even on a badly overloaded host.
+// MaxStretch is the most that is added to a wait to make up for stalls of the host. The parameter
+// "limit" is the normal length of the wait. Without this bound, a probe might never end on a host
+// that keeps stalling.
 func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 
-// MinStretch is the least time that remains of a wait after it has been extended for stalls.
-// Whenever a wait runs out, the stalls are measured again, which is slow. The minimum keeps that
-// from happening often.
+// MinStretch is the least time that remains of a wait after it has been extended for stalls. Each
+// time a wait runs out, executor.Driver.Timer adds up the stalls so far to see whether to extend it.
+// That is slow, and a series of tiny extensions would do it again and again. The parameter "limit" is
+// the normal length of the wait.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
 // ---- All probes: the length and size of faults ----
@@ -46,60 +49,67 @@ func BriefFault(lease time.Duration) time.Duration { return lease / 8 }
 // It is more than a whole lease, so that even a lease that has just been renewed is affected.
 func StoreShift(period time.Duration) time.Duration { return 2 * period }
 
-// LibraryClockShift is how far the clock of a library's client is set wrong. The shift is longer
-// than any wait of a script. It is also meant to exceed the margin for clock skew that a library may
-// add in proportion to its lease.
+// LibraryClockShift is how far the clock of a library's client is set wrong. The shift is longer than
+// any wait of a script. It is so large because a library may tolerate a clock error in proportion to
+// its lease, and a shift within that tolerance would show nothing.
 func LibraryClockShift(period time.Duration) time.Duration { return 60 * period }
 
 // LeaderClockShift is like LibraryClockShift, for a replica of an application with a leader.
 func LeaderClockShift(lease time.Duration) time.Duration { return 100 * lease }
 
-// TaskClockShift is like LibraryClockShift, for a replica of an application with tasks. The shift
-// is enough to make any lease look expired. A larger shift could make a scheduled task fall due
-// only after the probe has ended.
+// TaskClockShift is like LibraryClockShift, for a replica of an application with tasks. The shift is
+// enough to make any lease look expired, but not much more. A replica whose clock is ahead may
+// schedule a task by that clock. For the other replicas, the task then falls due later by the length
+// of the shift, and with a large shift only after the probe has ended.
 func TaskClockShift(period time.Duration) time.Duration { return 2 * period }
 
 // Latency is the delay, each way, of a replica's slow network. A round trip then takes half a
 // lease, so a renewal is late but can still succeed.
 func Latency(lease time.Duration) time.Duration { return lease / 4 }
 
-// RaceDelay is how long a request or reply about a task is delayed, in order to widen a race. The
-// delay is too short for a lease to expire, so a correct lock must still keep the task from running
-// twice.
+// RaceDelay is how long a request or reply about a task is delayed, so that another replica has more
+// time to take the same task by mistake. The delay is too short for a lease to expire, so a correct
+// lock must still keep the task from running twice.
 func RaceDelay(lease time.Duration) time.Duration { return min(lease/5, time.Second/2) }
 
 // ---- Libraries: holds ----
 
-// PastExpiry is how long a renewed lease is held before the observer tries the lock again. Without
-// its renewals, the lease would have just expired.
+// PastExpiry is how long a lease that the library renews is held between two tries of the observer.
+// It is a little more than one period, so the lease expires before the second try unless the renewals
+// work.
 func PastExpiry(period time.Duration) time.Duration { return 7 * period / 6 }
 
 // Overstay is a time that clearly outlasts a lease that is not renewed.
 func Overstay(period time.Duration) time.Duration { return 3 * period / 2 }
 
-// LongHold is the length of a hold that tests renewals. A lock that never renews is lost in the
-// second period, and a lock that renews only once is lost by the third.
+// LongHold is the length of a hold that tests renewals. A lease that is never renewed expires after
+// one period, and a lease that is renewed only once expires within two. A hold of three periods shows
+// both bugs.
 func LongHold(period time.Duration) time.Duration { return 3 * period }
 
 // Marathon is the longest hold. It exposes a lock that allows only a limited number of renewals. It
-// also exposes a lock whose renewals each add a little less time than has passed.
+// also exposes a lock whose renewals each extend the lease by a little less than the time since the
+// previous renewal, so that the lease slowly runs out.
 func Marathon(period time.Duration) time.Duration { return 25 * period }
 
-// FullTurn is how long the contender holds a fixed lease before it releases the lock and acquires
-// it again, in order to keep the victim waiting. FullTurn is most of the lease, and leaves time to
-// release before the lease expires.
+// FullTurn is used in a script that keeps the victim waiting for longer than a fixed lease lasts. One
+// lease of the contender is too short for that, so the contender repeatedly releases the lock and at
+// once acquires it again. FullTurn is how long it holds the lock each time. That is most of the
+// lease, but leaves time to release before the lease expires.
 func FullTurn(lease time.Duration) time.Duration { return 2 * lease / 3 }
 
-// Burst is how long the clients take turns as fast as they can. It spans several periods, so that a
-// record that a race has left in the store expires during the burst.
+// Burst is the longest time for which the clients of a burst acquire and release the lock as fast as
+// they can. A race between them may leave a record in the store that blocks everyone until it
+// expires. The time spans several periods, so that the burst can go on after that.
 func Burst(period time.Duration) time.Duration { return 3 * period }
 
 // BlindBurst is like Burst, for a lock whose requests cannot be seen. Only chance finds a race in
 // such a lock, so the burst needs the time for thousands of grants.
 func BlindBurst(period time.Duration) time.Duration { return 20 * period }
 
-// BurstStall is a threshold for the total length of the host's stalls during a burst. Stalls above
-// the threshold explain why a burst had few grants. The argument is the length of the burst.
+// BurstStall is a threshold for the total length of the host's stalls during a burst. If a burst had
+// few grants and the host stalled for longer than this, the host is blamed, and the probe does not
+// count as a pass. The parameter is the time limit of the burst.
 func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 
 // ---- Libraries: short waits, which leave most of a lease for the next calls ----
@@ -109,43 +119,46 @@ func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 func BriefWait(lease time.Duration) time.Duration { return lease / 6 }
 
 // FixedSettle limits the wait for the victim to react to the start or the end of a fault, if the
-// victim's lease is fixed. The wait is not extended when the host stalls, because the lease could
-// expire meanwhile. To make up for that, FixedSettle is longer than BriefWait, which is the limit
-// for other leases.
+// victim's lease is fixed. With other leases the limit is BriefWait, and is extended when the host
+// stalls. A fixed lease could expire during an extended wait, so its limit is never extended, and is
+// longer from the start instead.
 func FixedSettle(lease time.Duration) time.Duration { return lease / 3 }
 
-// Overtake limits the wait for a call to return while an earlier request of the same client is
-// delayed. A limit is needed because, in a client with one connection, the call cannot return during
-// the delay. A probe may wait twice, and the client's lease must outlast both waits.
+// Overtake limits the wait for a call to return while a fault delays an earlier request of the same
+// client. The wait may be in vain: if the client has only one connection, the call is stuck behind
+// the delayed request. The limit is short, because a probe may wait twice, and the client's lease
+// must outlast both waits.
 func Overtake(lease time.Duration) time.Duration { return lease / 8 }
 
 // Cancel limits the wait for a canceled call to return, while a fault holds back its request or
-// reply. It is more than the default timeout of a request, so a call that ignores its cancellation
-// can time out.
+// reply. The fault ends after that wait. The limit is more than the default timeout of a request. So
+// if the call ignores its cancellation, its request still has time to fail with a timeout.
 func Cancel(lease time.Duration) time.Duration { return lease / 3 }
 
-// EarlyCancel is like Cancel, but so short that the delayed request or reply arrives well before
-// the request times out.
+// EarlyCancel is like Cancel, but so short that the fault ends, and the delayed request or reply
+// arrives, well before the request times out.
 func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 4 }
 
 // ---- Libraries: the age of a lease ----
 
-// RetryAge is how long after a fault the victim tries the lock again. The call that the fault hit
-// may have left a record in the store. A faulty library adopts that old record without renewing it.
-// The new lease then ends RetryAge too early, which is enough for the checker to notice.
+// RetryAge is how long after the start of a fault the victim tries the lock again. For example, c0's
+// acquire writes a record, but the reply is lost. When c0 tries again, a faulty library finds its own
+// record, and reports a grant without renewing that record. The new lease then expires with the old
+// record, RetryAge too early, which is enough for the checker to notice.
 func RetryAge(lease time.Duration) time.Duration { return lease / 3 }
 
 // RenewalAge is how long a fixed lease is held before it is renewed manually. A renewal directly
 // after the grant would hardly move the expiry, and so could not show that it extends the lease.
 func RenewalAge(lease time.Duration) time.Duration { return lease / 2 }
 
-// MaxRivalAge is the age at which the contender (the victim's rival) gives up a fixed lease. An
-// older lease might expire in the middle of the victim's next calls.
+// MaxRivalAge is the age beyond which the contender (the victim's rival) releases a fixed lease
+// before the probe goes on. An older lease might expire in the middle of the victim's next calls.
 func MaxRivalAge(lease time.Duration) time.Duration { return lease / 3 }
 
-// MinRivalValidity is how much of its lease the contender must have left if a fault has delayed its
-// grant. With less, the contender releases the lease, which might otherwise expire before the
-// observer has tried the lock.
+// MinRivalValidity is how much of its lease the contender (the victim's rival) must have left if a
+// fault has delayed its grant. Such a lease may be mostly over, because it can count from when the
+// request was sent. With less left, the contender releases the lease, which might otherwise expire
+// before the observer has tested that the lock is taken.
 func MinRivalValidity(lease time.Duration) time.Duration { return lease / 2 }
 
 // ---- Libraries: how often the lock is tried or a lease is queried ----
@@ -154,8 +167,9 @@ func MinRivalValidity(lease time.Duration) time.Duration { return lease / 2 }
 // keeps lapsing between renewals, several tries have a chance to hit such a lapse.
 func ChallengeEvery(period time.Duration) time.Duration { return period / 4 }
 
-// QueryEvery is the interval at which a holder is asked whether its lease is valid. It bounds how
-// long the holder's belief goes unrecorded.
+// QueryEvery is the interval at which a probe asks a holder whether its lease is still valid, and
+// records the answer. The history thus shows, to within this interval, for how long the holder
+// believed that it had the lock.
 func QueryEvery(lease time.Duration) time.Duration { return lease / 8 }
 
 // TryEvery is the interval between the observer's tries of a lock that should become free. The
@@ -163,8 +177,9 @@ func QueryEvery(lease time.Duration) time.Duration { return lease / 8 }
 // into that time.
 func TryEvery(lease time.Duration) time.Duration { return lease / 12 }
 
-// MeasureEvery is the interval between the observer's tries of a crashed holder's lock. The last
-// refusal gives the length of the lease, so this is the precision of that measurement.
+// MeasureEvery is the interval between the observer's tries of a crashed holder's lock. Each refused
+// try shows that the lease has lasted until then, so the last one measures the length of the lease.
+// The interval is the precision of that measurement.
 func MeasureEvery(period time.Duration) time.Duration { return period / 25 }
 
 // RapidTryEvery is the interval between the contender's tries when it looks for a short overlap,
@@ -174,8 +189,9 @@ func RapidTryEvery(lease time.Duration) time.Duration { return lease / 50 }
 // ---- Libraries: waiting for a client's regular requests ----
 
 // RenewalGap is the longest expected time between two requests of a client that renews a lease,
-// allowing for a late renewal. It is at least half a period, because renewEvery comes from a
-// measurement and may be less than the real interval.
+// allowing for a late renewal. The parameter renewEvery is the measured interval between renewals.
+// The measurement can be too low, for example if retries were taken for renewals, so the result is at
+// least half a period.
 func RenewalGap(renewEvery, period time.Duration) time.Duration {
 	return max(3*renewEvery/2, period/2)
 }
@@ -209,8 +225,9 @@ func Attempt(lease time.Duration) time.Duration { return lease / 4 }
 // the lock. A fault that began earlier would test a starting replica, and not a standby.
 func RestOfAttempt(lease time.Duration) time.Duration { return lease / 3 }
 
-// AfterRenewal is how long after a renewal a fault begins. The renewal is complete by then. The next
-// renewal, at which the leader can notice the fault, is still nearly a whole interval away.
+// AfterRenewal is how long after a leader's renewal a fault begins. That is the worst moment for a
+// leader that notices a fault only when a renewal fails. The last renewal has just had time to
+// complete, and the next is nearly a whole interval away.
 func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 10 }
 
 // SuccessorWork is how long a fault goes on after another replica has begun to work, so that an
@@ -224,14 +241,15 @@ func NextTasks(every time.Duration) time.Duration { return 2 * every }
 
 // ---- Applications: telling a leader from replicas that take turns ----
 
-// LeaderGap is a threshold for the time between two units of work. A leader works several times in a
-// ttl, so its gaps are shorter. Gaps of LeaderGap or more may mean that the replicas take turns and
-// have no leader.
+// LeaderGap is a threshold for the usual time between two units of work. A real leader is expected to
+// work several times in a ttl, so its gaps are shorter. An application with gaps of LeaderGap or more
+// may have no leader: its replicas may take the lock anew for each unit of work.
 func LeaderGap(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // SkipOverMean returns how long a gap in a replica's work must be to show that the replica skipped a
-// unit of work. The argument is the mean gap. With evenly spaced units, a skipped unit would double
-// the gap. The spacing varies, so the threshold is less than twice the mean.
+// unit of work, and so really stopped while another replica worked. The parameter is the mean gap. If
+// units were evenly spaced, a skipped unit would double the gap. Real gaps vary, so the threshold is
+// lower, in order not to miss a skipped unit.
 func SkipOverMean(mean time.Duration) time.Duration { return mean * 4 / 3 }
 
 // SkipOverLongest is like SkipOverMean, given the longest gap in a run without faults.
@@ -248,21 +266,25 @@ func SlowTakeover(ttl time.Duration) time.Duration { return ttl * 5 / 4 }
 func SlowHandOff(ttl time.Duration) time.Duration { return ttl / 8 }
 
 // OutlastsCrash is how long a crashed holder's lock must stay taken to show that the lock ends by
-// expiry, and not with the holder's connection. It is less than the ttl, because a lease may appear
-// shorter in a measurement than it really is.
+// expiry. A lock that ends with the holder's connection would be free much sooner. The threshold is
+// less than the ttl, because the measurement gives only a lower bound for how long the lock stayed
+// taken.
 func OutlastsCrash(ttl time.Duration) time.Duration { return ttl * 3 / 4 }
 
 // MinMeasuredLease is the shortest plausible result of measuring a lease, given the time of a
-// takeover. A lease is measured by crashing its holder, and timing the observer's last refused try.
-// A result below MinMeasuredLease suggests that the library's tries wait for the lock, and so are
-// not refused.
+// takeover. To measure a lease, its holder is crashed, and the observer keeps trying the lock. The
+// lease is taken to last until the last refused try, so the result should be close to the time of the
+// takeover. But in some libraries a try waits for the lock instead of being refused. The result is
+// then far too short, and says nothing about the lease.
 func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 4 }
 
-// SameCall is the gap up to which two requests count as parts of one renewal or poll. Two separate
-// renewals or polls are assumed to be further apart.
+// SameCall is used in measuring how often a client renews or polls. One renewal or poll may send
+// several requests in quick succession. So two requests that are at most SameCall apart count as
+// parts of the same renewal or poll.
 func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 
-// BeforeTimeout is the age up to which a request has surely not timed out in its client.
+// BeforeTimeout is how long after sending a request a client has surely not yet given up on it, given
+// the client's timeout for requests.
 func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
 // ---- Scheduling probes, and telling the user how long they take ----
@@ -274,10 +296,11 @@ func Congestion(requestTimeout time.Duration) time.Duration { return requestTime
 // LibraryProbe is about how long a probe of a library takes.
 func LibraryProbe(lease time.Duration) time.Duration { return 4 * lease }
 
-// ApplicationProbe is about how long a probe of an application takes. The estimate is based on
-// crashRun, the length of the run that measured the takeover after a crash. If nobody took over,
-// that run was much longer than a probe, so the estimate has a cap. The cap is based on workLimit,
-// the longest time for which a probe waits until some replica works.
+// ApplicationProbe is about how long a probe of an application takes. The estimate is twice crashRun,
+// which is the length of the run that measured the takeover after a crash. But if no replica took
+// over, that run waited for as long as it could, and was much longer than a probe. So the estimate is
+// capped by a multiple of workLimit, the longest time for which a probe waits until some replica
+// works.
 func ApplicationProbe(crashRun, workLimit time.Duration) time.Duration {
 	return min(2*crashRun, workLimit*3/2)
 }
