@@ -16,9 +16,10 @@
 // for one is done by porcupine (github.com/anishathalye/porcupine). It is limited by an amount of
 // work instead of a time, so the verdict is the same on every machine.
 //
-// To read the code, begin with [Check]. This package only runs the rules, and allows for stalls of
-// the host and for times in which the server answered nobody. The other parts can each be read on
-// their own:
+// To read the code, begin with [Check]. This package only applies the rules and builds the verdict.
+// In doing so, it tests whether a failure may be due to a stall, which is a time in which the host
+// did not run the test or the server answered nobody. The rules and their data are in the following
+// packages, each of which can be read on its own:
 //
 //	internal/index     validates a history, and arranges it as calls, grants and holds
 //	internal/timeline  adds the faults and stalls, and what they excuse

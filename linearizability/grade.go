@@ -53,13 +53,14 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		v.Symptoms = nil
 		return
 	}
-	// If no safety property had a chance to fail, the verdict is now Unknown, and v.Vacuous says
-	// so. Let a probe pass anyway, because it is one of many, and other probes test the safety
-	// properties.
+	// verdictops.Conclude has set v.Vacuous, and given the verdict Unknown, if no safety property had
+	// a chance to fail. Let such a probe pass anyway, because it is one of many, and other probes
+	// test the safety properties.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
-	// But a probe must not pass if it left a safety property undecided or skipped a step.
+	// A probe must not pass if it left a safety property undecided or skipped a step. Only these two
+	// reasons make a probe vacuous, so replace the reason that verdictops.Conclude gave.
 	if v.Verdict != verdict.Violation {
 		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms))
 	}
@@ -86,9 +87,9 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 			// Such a property must not make the probe's verdict Unknown.
 			*p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.NotApplicable, Detail: unexercised}
 		case p.Verdict == verdict.Unknown:
-			// A safety property is undecided. The function "conclude" will give the probe the verdict
-			// Unknown, with "doubt" as the reason. Mark the property as informational, so that it does
-			// not affect the overall verdict a second time.
+			// A safety property is undecided. Return the reason, so that the caller gives the probe the
+			// verdict Unknown. The property itself is then not needed for the overall verdict, so mark it
+			// as informational.
 			doubt = p.Name + ": " + p.Detail
 			p.Informational = true
 		}
@@ -96,8 +97,8 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	return doubt
 }
 
-// asSymptom returns the symptom for the broken promise p. The symptom is attributed to the client
-// of the last event in the counterexample.
+// asSymptom returns the symptom for the broken promise p. p.Events lists the events that show the
+// failure, and the symptom is attributed to the client of the last of them.
 func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	s := verdict.Symptom{
 		Kind:      verdict.SymptomKind(p.Name),
@@ -137,20 +138,21 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		// Add the cases that the rule has checked to the property's evidence.
 		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
-		// Assume for now that the property holds. If the rule reported a symptom, the loop at the
-		// end of applyRules corrects the result.
+		// In the two cases below, this rule decides the result of its property. Set the result to OK
+		// for now. If the rule reported a symptom, the loop at the end of applyRules corrects it.
 		switch {
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
 			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
 		case property.Verdict == verdict.NotApplicable && !rule.AnyRun && property.Checked > 0:
+			// The property has no result yet, and a rule that is only for probes has tested it.
 			property.Verdict = verdict.OK
 			property.Detail = "the default invariants hold"
 		}
 	}
 
-	// Sort the symptoms, the gravest first, and keep only one of each kind and gravity, because
-	// several rules may report the same kind.
+	// Sort the symptoms, the gravest first. Several rules may report the same kind of symptom, so
+	// keep only the earliest of those that have the same kind and are equally grave.
 	slices.SortStableFunc(v.Symptoms, func(a, b verdict.Symptom) int {
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
@@ -188,8 +190,8 @@ func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 // alike reports whether two symptoms have the same kind, and are equally grave.
 func alike(a, b verdict.Symptom) bool { return a.Kind == b.Kind && rank(a) == rank(b) }
 
-// firstOfEachKind keeps only the first symptom of each kind and gravity (see alike), and preserves
-// their order.
+// firstOfEachKind keeps only the first of any symptoms that have the same kind and are equally
+// grave. It preserves their order.
 func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	for _, s := range all {
 		if !slices.ContainsFunc(first, func(known verdict.Symptom) bool { return alike(known, s) }) {
@@ -210,8 +212,8 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	if len(t.Stalls) == 0 || strict.Verdict == verdict.OK || strict.Verdict == verdict.NotApplicable {
 		return strict
 	}
-	// The property did not pass, and the host stalled. Check it again, with the stalls counted as
-	// time in which nobody ran.
+	// The property did not pass, and the host stalled. Check it again, and this time extend the time
+	// limits by the stalls, because no client could run during them.
 	tolerant := promises.Check(t.WithStalls().Tolerantly(ctx), name)
 	if strict.Verdict == verdict.Violation && tolerant.Verdict != verdict.Violation {
 		// A stall explains the violation. The result is still not OK, because the history cannot
@@ -230,8 +232,8 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
 		return s
 	}
-	// Apply the rule again, with the recorded stalls counted as time in which nobody ran. If the
-	// symptom disappears, a stall may have caused it.
+	// Apply the rule again, and this time allow for the recorded stalls, in which even a correct lock
+	// could do nothing. If the symptom disappears, a stall may have caused it.
 	remaining := apply(rule, t.Tolerantly(ctx))
 	i := slices.IndexFunc(remaining, func(o verdict.Symptom) bool { return alike(o, s) })
 	if i < 0 {
@@ -240,9 +242,10 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 		s.Detail += butStalled
 		return s
 	}
-	// The recorded stalls do not explain the symptom, but a stall may have gone unnoticed. So suppose
-	// that the host stalled for t.Period, about one ttl, just before the symptom. If the symptom then
-	// disappears, set s.Timing. Such a symptom is believed only if it recurs in another run.
+	// The recorded stalls do not explain the symptom, but a stall may have gone unrecorded. So apply
+	// the rule once more, as if the host had stalled for t.Period (about one ttl) just before the
+	// symptom. If the symptom then disappears, set s.Timing. That field means that the symptom counts
+	// as proven only if it recurs when the probe is run again.
 	s = remaining[i]
 	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
 	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
@@ -255,8 +258,9 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 // if the subject is an application.
 func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) history.Contract {
 	var candidates []history.Contract
-	// Perhaps the threads of a client share the lock. The promise NoRetake rules that out, because
-	// it says that a client is never granted a lock that it already holds.
+	// Perhaps the threads of a client share the lock, so that one thread is granted it while another
+	// holds it. Do not suggest that if the lock promises NoRetake, which says that a client is never
+	// granted a lock that it already holds.
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
@@ -291,8 +295,9 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
 		// In a probe, the symptom always replaces the result.
 		//
-		// So does a limitation of a lock that promises FencedOnly, which admits that holds may
-		// overlap. PropertyOf has marked the new result as informational, so the run does not fail.
+		// In other runs, a limitation replaces the result if the lock promises FencedOnly. Such a lock
+		// admits that holds may overlap, so the verdict shows the overlap. The run still does not fail,
+		// because PropertyOf marks the result of a limitation as informational.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
 		return
@@ -312,8 +317,10 @@ func find(v *verdict.Verdict, name string) *verdict.Property {
 }
 
 // skipped returns the reason why the script of a probe skipped a step, or "" if it skipped none. A
-// skip is ignored if a symptom of the kind Stuck or TakesNoTasks follows it, because that symptom
-// explains why the script could not continue.
+// skip is ignored if there is a symptom of the kind Stuck or TakesNoTasks at the same time or
+// later. For example, a script skips a step because its client is not granted the lock, and the
+// checker then finds that the lock is stuck. The skip was the lock's doing, so it does not make the
+// probe vacuous.
 func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	for _, e := range t.Index.Events {
 		explains := func(s verdict.Symptom) bool {
@@ -329,8 +336,9 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 // rank returns a number by which symptoms are sorted, the gravest first. Violations come first,
 // then undecided symptoms, then warnings, and then limitations.
 func rank(s verdict.Symptom) int {
-	// The kind of symptom adds -1, 0 or 1 to the rank. The four groups above begin at 0, 3, 6 and 12,
-	// so they never mix.
+	// The result is the sum of two numbers. The first is 0 for a violation, 3 if the symptom is
+	// undecided, 6 for a warning and 12 for a limitation. The second depends on the kind of symptom.
+	// It is only -1, 0 or 1, so it orders the symptoms within each of these four groups.
 	rank := map[verdict.SymptomKind]int{
 		// A breach of mutual exclusion is the gravest symptom.
 		verdict.TwoHolders: -1,

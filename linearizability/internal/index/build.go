@@ -21,14 +21,16 @@ type builder struct {
 	processes map[int]*process
 	// open has, for each client, the calls that are in progress.
 	open map[int][]*Call
-	// "active" has, for each client, the grants that have not ended by a release, a loss signal or
-	// a crash. An expiry does not remove a grant; see endHold.
+	// The field "active" has, for each client, the grants that have not ended by a release, a loss
+	// signal or a crash. An expired grant stays active, because its holder still awaits a loss
+	// signal.
 	active map[int][]*Grant
 }
 
 // A process is a sequence of operations of one client, and not a process of the operating system. A
-// client continues under a new process number after a crash, and after an acquire or a release with
-// an unknown outcome. The convention comes from the testing tool Jepsen.
+// client continues under a new process number after a crash. It also does so after an acquire or a
+// release with an unknown outcome, because that call may still take effect during later calls,
+// which would then not be in sequence. The convention comes from the testing tool Jepsen.
 type process struct {
 	client int
 	// crashes is how often the client had crashed before the first event of the process. Any
@@ -79,7 +81,8 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 
 	// Derive what depends on the whole history.
 	x.collectPauses(p)
-	// Faults of the server excuse a lock only in the history of a probe.
+	// Only in a probe does the checker excuse a lock because of the events that record faults. Other
+	// runs describe their faults in p instead.
 	if p.Kind.IsProbe() {
 		x.addServerFaults()
 	}
@@ -121,8 +124,8 @@ func (b *builder) add(i int, e *history.Event) error {
 		b.crash(i, e)
 	case history.OpGiveUp:
 		// A give-up says that the caller has abandoned its acquire. Cancel the open calls of that
-		// process on the lock. Also cancel the client's calls on the lock that belong to no
-		// process. Only probes make such calls, for example a reentry.
+		// process on the lock. The calls that only probes make, such as a reentry, have no process
+		// number to compare, so cancel all of those that the client has open on the lock.
 		b.cancel(i, e, func(k *Call) bool { return k.Lock == e.Lock && (k.process == e.Process || k.Op.OfProbe()) })
 	default:
 		return b.update(i, e, g)
@@ -142,7 +145,8 @@ func (b *builder) addOfProbe(i int, e *history.Event) {
 	case e.Phase == history.Invoke:
 		b.begin(i, e)
 	default:
-		// These calls belong to no process, so match the result by operation and lock.
+		// The calls that only probes make have no process number. So find the call to which this result
+		// belongs by its operation and lock.
 		b.end(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
 	}
 }
@@ -158,8 +162,8 @@ func (b *builder) checkProcess(e *history.Event) error {
 	case p.client != e.Client:
 		return fmt.Errorf("process %d belongs to c%d", e.Process, p.client)
 	case p.crashes < crashes && e.Op != history.OpRead && e.Op != history.OpWrite:
-		// Only a read or a write of the protected resource may follow a crash, because it may have
-		// been in flight.
+		// A holder reads and writes a resource that the lock protects. Only such an access may follow
+		// the crash of its process, because the access may have been in flight at the crash.
 		return fmt.Errorf("process %d has crashed", e.Process)
 	}
 	return nil
@@ -262,8 +266,9 @@ func (b *builder) begin(i int, e *history.Event) *Call {
 	if slices.ContainsFunc(b.open[e.Client], func(o *Call) bool { return o.Op == history.OpClose }) {
 		k.Canceled = k.From
 	}
-	// If this process made the client's latest close, it is acquiring with a client that it has
-	// closed itself. Such an acquire must not wait, so it counts as given up at its invoke.
+	// An acquire with a closed client must not wait, so it counts as given up at its invoke. A client
+	// that is opened again after a close continues under new process numbers. So if this process made
+	// the latest close, the acquire is certainly using the closed client.
 	closes := b.closes[e.Client]
 	if e.Op == history.OpAcquire && len(closes) > 0 && b.Events[closes[len(closes)-1]].Process == e.Process {
 		k.GiveUpEvent = i
@@ -314,8 +319,9 @@ func (b *builder) cancel(i int, e *history.Event, matches func(*Call) bool) {
 			continue
 		}
 		k.Canceled = min(k.Canceled, e.Time())
-		// Record e as the event that tells an acquire to stop waiting. If such an event is recorded
-		// already, keep it if it is an OpGiveUp, and otherwise replace it.
+		// Record e as the event that tells an acquire to stop waiting. It replaces an event that is
+		// recorded already, unless that is an OpGiveUp, which says best when and why the caller gave
+		// up.
 		if k.Op == history.OpAcquire && (k.GiveUpEvent < 0 || b.Events[k.GiveUpEvent].Op != history.OpGiveUp) {
 			k.GiveUpEvent = i
 		}
@@ -367,12 +373,14 @@ func (b *builder) complete(i int, e *history.Event, g *Grant) error {
 		g.Extended = max(g.Extended, sent)
 	case e.Op == history.OpRenew && e.Phase == history.Fail:
 		g.addLoss(i)
-		// A failed renewal may prove that the store has dropped the lease. g.Refusal keeps the
-		// first such failure. But replace a renewal that was invoked at the very instant of the
-		// grant, because it may have preceded the grant.
+		// A failed renewal may prove that the store has dropped the lease, and g.Refusal keeps the
+		// first such failure. There is one exception. A renewal that was invoked at the very instant of
+		// the grant may have reached the store before the grant, and failed for that reason. So let a
+		// later failure replace it.
 		first := g.Refusal == &noCall || g.Refusal.From <= g.Acquire.To
-		// A library may refuse to renew an expired lease without asking the store. So a failure
-		// proves something only if the lease cannot have expired by the holder's clock.
+		// A library may refuse to renew an expired lease without asking the store. So a failure proves
+		// something only if the lease cannot have expired by the holder's clock. The lock promises that
+		// no lease expires by that clock within ShortestHold of its last extension.
 		if first && g.Expire == Never && k.To < g.Extended+OrForever(b.params.Promises.ShortestHold) {
 			g.Refusal = k
 		}
@@ -400,8 +408,9 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 			g.LostEvent = i
 		}
 		b.endHold(i, e, g)
-		// The loss signal may have come some time before it was recorded. End the hold at the
-		// earliest time at which the signal may have come.
+		// The history may give only an interval for the loss signal, from e.Earliest() to e.Time(). A
+		// hold is a time in which the client certainly knew of no loss, so end it at the start of that
+		// interval.
 		h.To = min(h.To, max(h.From, e.Earliest()))
 	case history.OpResume:
 		if h.Ended < 0 || g.GivenUp() != Never {
@@ -409,8 +418,9 @@ func (b *builder) update(i int, e *history.Event, g *Grant) error {
 		}
 		g.Expire = Never
 		g.Lost = Never
-		// h is the hold that has ended. An OpAsk event just before this event may have marked h as
-		// confirmed. That answer was really about the new hold, so remove the mark from h.
+		// h is the hold that has ended. The holder may have asked whether its lease is valid (OpAsk),
+		// and the answer "valid" may have been recorded just before this event. That answer has set
+		// h.Confirmed, but was really about the new hold. So reset the field.
 		h.Confirmed = 0
 		// The new hold gets no token, because the library may have taken a new lease.
 		b.beginHold(i, e, g)

@@ -36,12 +36,13 @@ type Call struct {
 	//
 	//   - the event at which the caller gave up (history.OpGiveUp);
 	//   - the last close of the client during the acquire;
-	//   - the invoke of the acquire itself, if the caller had already closed the client.
+	//   - the invoke of the acquire itself, if the caller had already closed the client, because an
+	//     acquire with a closed client must not wait at all.
 	GiveUpEvent int
 	// Revived marks a made-up Call that stands for a delayed request of an acquire. With some locks,
-	// such a request can create the client's key in the store again after the acquire has returned
-	// (see history.Cleanup). The made-up Call is a copy of the acquire, except that its outcome is
-	// unknown. It appears only in Lock.Attempts.
+	// such a request can take the lock again after the acquire has returned (see Index.addRevivals
+	// for an example). The made-up Call is a copy of the acquire, except that its outcome is unknown.
+	// It appears only in Lock.Attempts.
 	Revived bool
 
 	// process is the history.Event.Process of the call, which identifies a sequence of calls that
@@ -87,7 +88,8 @@ func (k *Call) Succeeded() bool { return k.Result.Phase == history.OK }
 func (k *Call) Refused() bool { return k.Result.Held || k.Result.TimedOut }
 
 // Failed reports whether k returned an error. A refusal (see Refused) does not count as an error.
-// Nor does the answer that the library does not support a manual renewal or a reentrant acquire.
+// Nor does the answer that the library does not support a manual renewal or a reentrant acquire. A
+// history records that answer with the phase Info.
 func (k *Call) Failed() bool {
 	optional := k.Op == history.OpExtend || k.Op == history.OpReenter
 	unsupported := optional && k.Result.Phase == history.Info
@@ -121,7 +123,8 @@ func (k *Call) ReturnedAt() time.Duration {
 func (k *Call) NotAfter() time.Duration { return time.Duration(k.Result.NotAfter) }
 
 // AppliedBy is like NotAfter. But if the history records no bound, AppliedBy returns the time at
-// which k settled: the checker assumes that k has no effect after that time.
+// which k settled, after which the checker assumes that k has no effect. That is about one ttl
+// after the caller stopped waiting, or later if the client was disturbed.
 func (k *Call) AppliedBy() time.Duration { return cmp.Or(k.NotAfter(), k.settled) }
 
 // Holder returns the client that the result of k named as the lock's holder, or -1 if it named

@@ -1,9 +1,10 @@
 package index
 
 // A history records what the clients saw, and not what the store did. This file derives what the
-// store may have done unseen, always in the lock's favor: how early each grant may have ended (see
-// Bounds), and how late each call in doubt may have taken effect. It also extends the checker's
-// time limits to allow for pauses (see Index.Deadline).
+// store may have done unseen: how early each grant may have ended (see Bounds), and how late each
+// call in doubt may have taken effect. Where the history allows several answers, the code picks the
+// one that is best for the lock, so that a correct lock is never blamed. The file also extends the
+// checker's time limits to allow for pauses (see Index.Deadline).
 //
 // Two terms recur. Tampering is a change of the lock's record by something other than a client. A
 // retake is an acquire that gives a client a lease which the client already has (see findRetakes).
@@ -50,9 +51,12 @@ func (x *Index) deriveExpiries(p *history.Params) {
 }
 
 // addRevivals handles locks in which a delayed request of an acquire can take the lock again after
-// the acquire has returned (see history.Cleanup). Such a request acts like a second acquire whose
-// outcome is unknown. So addRevivals copies each acquire that a fault may have disturbed, and adds
-// the copy to l.Attempts as a call in doubt. See Call.Revived.
+// the acquire has returned (see history.Cleanup). For example, c0 sends a request that creates its
+// key in the store, and a fault delays the request. c0 sends it again, is granted the lock, and
+// releases it by deleting the key. Then the first request arrives, and creates the key once more.
+//
+// Such a request acts like a second acquire whose outcome is unknown. So addRevivals copies each
+// acquire that a fault may have disturbed, and adds the copy to l.Attempts as a call in doubt.
 func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.Interval) {
 	for _, k := range l.Acquires {
 		revives := p.Promises.RevivesWriters
@@ -76,12 +80,16 @@ func (x *Index) addRevivals(l *Lock, p *history.Params, disturbances []history.I
 	}
 }
 
-// settle sets Call.settled, the last time at which a call may take effect, for the releases of l
-// and for its attempts in doubt. Without such a bound, one lost reply would excuse everything that
-// follows.
+// The method "settle" sets Call.settled, the last time at which a call may take effect, for the
+// releases of l and for the calls in l.Attempts that are in doubt.
+//
+// For example, c0 sends an acquire and gets no reply. The request may still arrive and take the
+// lock, so the checker excuses a refusal of c1 soon afterwards. Without a bound, that one lost
+// reply would excuse every refusal for the rest of the run.
 func (x *Index) settle(l *Lock, p *history.Params, disturbances []history.Interval) {
-	// The function "settled" returns when a call in doubt settles. The client stopped waiting at the
-	// time "from". The call settles once the client has run undisturbed for one ttl after that.
+	// The function "settled" returns when a call in doubt settles, if its client stopped waiting at
+	// the time "from". The call settles once the client has run undisturbed for one ttl after that
+	// time.
 	settled := func(client int, from time.Duration) time.Duration {
 		switch {
 		case p.TTL == 0:
@@ -123,14 +131,16 @@ func (x *Index) abandonedAt(l *Lock, k *Call) time.Duration {
 		// k never ended, but the caller gave up.
 		return x.WaitEnd(k)
 	}
-	// The caller never gave up. Use the client's next grant instead, because otherwise one stuck
-	// call would excuse all later grants of that client.
+	// The caller never gave up, so k would count as open until the end of the recording. It could
+	// then be blamed for the early end of every later grant of its client. To prevent that, treat k
+	// as abandoned at the client's next grant.
 	return x.reconnectedAt(l, k.Client, k.From, x.End)
 }
 
 // reconnectedAt returns when a client is known to have reached the store again after the time
-// "from". That is when the client was first granted l by an acquire that was sent at or after
-// "from". If there is no such grant before the time "limit", the result is max(from, limit).
+// "from". It looks for the client's first successful acquire of l that was sent at or after that
+// time, and returns when that acquire returned. If none returned before the time "limit", the
+// result is max(from, limit).
 func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(from):] {
 		if g.Acquire.To >= limit {
@@ -144,8 +154,9 @@ func (x *Index) reconnectedAt(l *Lock, client int, from, limit time.Duration) ti
 }
 
 // lastResponse returns when the last successful call on g returned, if g was released successfully.
-// Nothing after that time can affect g. The last call is normally the release. But a renewal may
-// overlap the release and return later, and until then tampering or a retake can affect its result.
+// Tampering or a retake after that time does not matter for g, because it cannot change the result
+// of any such call. The last call is normally the release. But a renewal may be in flight during
+// the release, and return after it.
 //
 // Without a successful release the result is Never, because the lease may still be in the store.
 func (x *Index) lastResponse(g *Grant) time.Duration {
@@ -177,21 +188,25 @@ func (g *Grant) mayBeRetaken(from time.Duration, why Exemption) {
 
 // setDoubt records in g.Doubt why g may have ended at the given time.
 func (g *Grant) setDoubt(from time.Duration, why Exemption) {
-	// g.Doubt explains the earliest possible end of g. So set it only if the given time comes before
-	// every end that is known so far: the expiry, a retake and the release.
+	// g may have ended in several ways, and g.Doubt gives the reason for the earliest. So overwrite
+	// it only if the given time comes before every end that is known so far: the expiry, a retake and
+	// the release.
 	if from < min(g.Expiry, g.Retaken, g.Release.From) {
 		g.Doubt = why
 	}
 }
 
 // findRetakes finds the grants of l that may be retakes, and sets the Bounds that follow from them.
+//
 // Some locks identify a holder only by its client, so a client that acquires again is given the
 // lease that it already has. From then on both grants are one lease, and releasing the older grant
-// may also end the newer grant. In this example, one client has both grants. "=" is a hold, and "-"
-// is the time from the end of the hold until its release:
+// may also end the newer grant. For example, c0 gets grant 1, believes after a while that the lease
+// is lost, and acquires again. The store still has the lease, and returns it as grant 2. Then c0
+// cleans up by releasing grant 1. In the diagram, time runs to the right, "=" is a hold, and "-" is
+// the time from the end of a hold until its release:
 //
 //	grant 1  |=======- - - - - - - - - - release|
-//	grant 2             |=======================?   the release of grant 1 may end it here
+//	grant 2             |=======================?   the release of grant 1 may end grant 2 here
 //
 // An acquire in doubt may be a retake too, although it returned no grant.
 func (x *Index) findRetakes(l *Lock, p *history.Promises) {
@@ -207,12 +222,14 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 	}
 	for client, own := range grants { // clients do not affect each other, so any order will do
 		orderGrants(own, p)
-		// "older" has the earlier grants that may be the same lease as g.
+		// "older" has the grants that the loop has passed, and that may be one lease with its current
+		// grant.
 		var older []*Grant
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
-			// Drop the grants whose release had settled before g or any later grant was requested.
+			// Drop the grants that were never released, or whose release had settled before g or any
+			// later grant was requested. They have no release that could end g or a later grant.
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
 
 			// Decide whether the client's next grant may be a retake of g. It cannot be if g was
@@ -223,9 +240,9 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
-				// Two acquires may overlap, with no tokens to order them. orderGrants then guesses that a
-				// shared grant came after an exclusive one. So if "next" is shared, it may really have come
-				// first, and g may be the retake.
+				// If two acquires overlap and no tokens order them, the order in "own" is a guess that puts
+				// a shared grant last. So a shared "next" may really have come first, and g may be the
+				// retake.
 				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
@@ -234,20 +251,20 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			// before the lease was last extended, because the extension shows that they did not end it.
 			x.applyOwnCalls(g, g.Extended, older, unknown[client])
 			if g.Retaken <= x.confirmedAt(g) {
-				// The client may have retaken the lock before the extension. An earlier call may then have
-				// ended the lease unnoticed, because the retake would have restored it. So consider all
-				// calls from the acquire of g onward.
+				// A retake may have come before the extension, which then proves less. For example, a late
+				// release of an older grant ends g, a retake gets the lock back, and a renewal of g
+				// succeeds. So consider all calls from the acquire of g onward.
 				x.applyOwnCalls(g, g.Sent, older, unknown[client])
 				g.Kept = min(g.Kept, g.Sent+OrForever(p.ShortestLease), l.NextTamper(g.Sent))
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// The acquire, the renewals and the release of g each have a result. If a retake may have
-			// come before one of these results, that result may describe the retake, and not g. Merged
-			// records that the two cannot be told apart.
+			// Set Merged if a retake may have come before the acquire, a renewal or the release of g
+			// returned. Such a call may have acted on the retaken lease, so it proves nothing about g.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
-				// No result can be confused, so a retake is just another way for g to end.
+				// All those calls returned before any retake, so their results are about g. A retake is
+				// then just another way for g to end, because the lease passes to the retake.
 				g.Expiry = min(g.Expiry, g.Retaken)
 			}
 			older = append(older, g)
@@ -263,8 +280,10 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 // Bounds.KeptMode, the time until which the client certainly had it in the mode of the grant. It is
 // given the grants of one client, as ordered by orderGrants.
 //
-// A later grant of the client may be the same lease as an earlier one. So releasing the later grant
-// may free the lock, and a later shared acquire may make the lease a shared one.
+// A later grant of the client may be the same lease as an earlier one. For example, c0 has grant 1,
+// and retakes the lease as grant 2. Releasing grant 2 may then free the lock, which limits the
+// field Kept of grant 1. If grant 2 is shared, it may make the lease a shared one, which limits the
+// field KeptMode of grant 1.
 func limitKept(own []*Grant) {
 	released := Never // the earliest release of g or of a later grant
 	shared := Never   // the earliest time at which a later shared grant was requested
@@ -297,12 +316,12 @@ func orderGrants(own []*Grant, p *history.Promises) {
 		case tokensDiffer(a, b):
 			return a.Rank < b.Rank
 		case lostEarly(a) != lostEarly(b):
-			// The grant that was lost early came first, because the other grant must have
-			// replaced it.
+			// The store dropped one of the grants before it could expire. Assume that the other grant
+			// replaced it, so that the dropped grant came first.
 			return lostEarly(a)
 		}
-		// Either order is possible. Put an exclusive grant before a shared one. That favors the
-		// lock, because a lease that ends up shared excludes fewer clients.
+		// Either order is possible. Put an exclusive grant before a shared one, so that the lease ends
+		// up shared. That is best for the lock, which may then rightly admit other readers.
 		return a.Mode == history.Exclusive && b.Mode == history.Shared
 	}
 	// This is an insertion sort, because "precedes" is not the total order that slices.SortFunc
@@ -317,10 +336,11 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// successor returns the grant that may have directly followed some grant of a client, or nil if
-// there is none. "grants" has the client's later grants, as sorted by orderGrants. The result is
-// normally grants[0]. But where acquires overlapped, that order may be a guess. So successor
-// prefers the grant that was requested first, unless its token shows that it came after grants[0].
+// The function "successor" takes the grants of a client that follow some grant, as sorted by
+// orderGrants. It returns the one that the store may have made first, or nil if the list is empty.
+// That is normally grants[0]. But where acquires overlapped, their order may be a guess. So it
+// picks the grant that was requested first, because the caller needs the earliest time at which a
+// retake is possible. It skips a grant whose token shows that it came after grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {
@@ -362,7 +382,8 @@ func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unk
 			g.mayEnd(max(o.Release.From, g.Sent), ExemptOwnLease)
 		}
 	}
-	// An acquire in doubt may retake the lease. The library may then release the lease in the
+	// An acquire in doubt may end g too. For example, c0 holds g, acquires again, and gets no reply.
+	// The request may have retaken the lease. The library may then release that lease in the
 	// background, to clean up after the failed acquire.
 	for _, t := range unknown {
 		if t.settled >= since && t.From <= last {
@@ -376,9 +397,9 @@ func (x *Index) applyOwnCalls(g *Grant, since time.Duration, older []*Grant, unk
 	}
 }
 
-// Proof returns what a successful release of g proves. Normally that is what the lock promises. But
-// if something else may have ended g first, the release proves at most that g is gone, and not that
-// g had the lock until the release.
+// Proof returns what a successful release of g proves: nothing, that g is gone, or that g had the
+// lock until the release. Normally that is what the lock promises. But if something else may have
+// ended g first, the release proves at most that g is gone.
 func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 	if g.MayEndEarly {
 		return min(p.Release, history.ReleaseProvesGone)
@@ -387,7 +408,8 @@ func (g *Grant) Proof(p *history.Promises) history.ReleaseProof {
 }
 
 // OrForever returns Never if d is at least history.Forever, and otherwise d. Use it before adding a
-// promised duration to a time, so that a lease that lasts forever ends at Never or later.
+// promised duration to a time. history.Forever is less than Never, so without OrForever, a lease
+// that lasts forever would seem to end before Never.
 func OrForever(d time.Duration) time.Duration {
 	if d >= history.Forever {
 		return Never
@@ -432,7 +454,7 @@ func (l *Lock) InEpoch(g *Grant, epoch int) bool {
 	return l.Epoch(g.Sent) == epoch && l.Epoch(g.Acquire.To+1) == epoch
 }
 
-// findDamage computes l.Damaged: for each tampering, the period in which the lock's record may
+// findDamage computes l.Damaged: for each tampering, the interval in which the lock's record may
 // differ from what its clients wrote.
 func (x *Index) findDamage(l *Lock) {
 	if len(l.Tampered) == 0 {
@@ -441,14 +463,15 @@ func (x *Index) findDamage(l *Lock) {
 	for _, at := range l.Tampered {
 		l.Damaged = append(l.Damaged, Span{at, at})
 	}
-	// Widen each period to cover the successful acquires that were in flight during the tampering.
+	// Widen each interval to cover the successful acquires that were in flight during the tampering,
+	// because the history does not show whether they wrote the record before or after it.
 	for _, g := range l.Grants {
 		for k := l.Epoch(g.Sent); k < l.Epoch(g.Acquire.To+1); k++ {
 			l.Damaged[k] = Span{min(l.Damaged[k].From, g.Sent), g.Acquire.To}
 		}
 	}
-	// Extend each period until the first exclusive grant that was requested after it. That grant
-	// has written a fresh record.
+	// Extend each interval until the first exclusive grant that was requested after it, because that
+	// grant has written a fresh record.
 	repaired := x.WritersAfter(l, false)
 	for k := range l.Damaged {
 		l.Damaged[k].To = repaired(l.Damaged[k].To)
@@ -471,8 +494,9 @@ func (g *Grant) ReleaseFailedInStore(p *history.Promises) bool {
 	return g.Release.Phase() == history.Fail && g.Release.To < min(g.Extended+OrForever(p.ShortestHold), g.Expire)
 }
 
-// timerChain is the number of consecutive timers that a client may need within one time limit. Each
-// of them may fire late by Params.Lateness, so Index.TimerSlack is that many times the lateness.
+// timerChain is how many timers a client is assumed to wait for, one after another, within one time
+// limit. For example, it may wait for a request to time out, and then sleep before it retries. Each
+// timer may fire late by Params.Lateness, so Index.TimerSlack is timerChain times the lateness.
 const timerChain = 4
 
 // collectPauses sets x.Pauses and x.TimerSlack, by which Index.Deadline extends every time limit. A
@@ -488,11 +512,11 @@ func (x *Index) collectPauses(p *history.Params) {
 
 // Deadline returns the end of a client's time limit, given the limit's start and its length d. It
 // adds x.TimerSlack to d. Time in which the client was paused or the host stalled does not count,
-// and so moves the deadline:
+// and so moves the deadline. In the diagram, each row runs from the start to the deadline, and "-"
+// is time in which the client runs:
 //
-//	from
-//	  |-----d-----|                         the client runs throughout
-//	  |--[ paused ]--[ host stalled ]---|   the same running time, with interruptions
+//	|-----|                               without interruptions
+//	|--[ paused ]--[ host stalled ]-|     with two interruptions
 func (x *Index) Deadline(client int, from, d time.Duration) time.Duration {
 	return AfterRunning(x.Pauses, client, from, min(d, history.Forever)+x.TimerSlack)
 }

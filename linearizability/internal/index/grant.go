@@ -29,14 +29,15 @@ type Grant struct {
 	// Renewal is the last renewal that succeeded.
 	Renewal *Call
 	// Refusal is the first failed renewal that proves that the store no longer had the lease. A
-	// failure proves that only if it came before the lease could expire by the holder's clock.
-	// After an expiry, a library may refuse to renew without asking the store.
+	// failure proves that only if it came before the lease could expire by the holder's clock,
+	// because a library may refuse to renew an expired lease without asking the store.
 	Refusal *Call
 	// Calls has all calls that act on the grant, in the order of their invokes. Acquire is not
 	// among them.
 	Calls []*Call
 	// Holds has the grant's holds. There is one, unless the lease ended for its holder and then
-	// became valid again.
+	// became valid again. That happens, for example, if a renewal succeeds just after the lease has
+	// expired by the holder's clock.
 	Holds []*Hold
 	// Sent is the earliest time at which the acquire may have taken effect. It is the time of the
 	// invoke, unless the history records a later bound (see history.Event.NotBefore).
@@ -66,15 +67,16 @@ type Loss struct {
 type Ending struct {
 	// Expire is when the lease expired by the holder's own clock.
 	Expire time.Duration
-	// Lost is the earliest time at which the lock may have signaled the loss to the holder.
+	// Lost is when the lock signaled the loss to the holder. If the history gives only an interval
+	// for the signal, Lost is the start of that interval.
 	Lost time.Duration
 	// LostEvent is the event of the loss signal. It is meaningful only if Lost is not Never.
 	LostEvent int
 	// Crash is when the client crashed. A crash after the release or the loss signal does not
 	// count.
 	Crash time.Duration
-	// Closed is when the client was closed, if the lease had expired by then and the loss signal
-	// was still due. The lock need not send that signal after the close.
+	// Closed is when the client was closed, if the lease had expired by then but the holder had not
+	// yet got a loss signal. The lock need not send that signal after the close.
 	Closed time.Duration
 }
 
@@ -86,14 +88,16 @@ type Ending struct {
 // end both. Retakes are assumed to be possible unless the lock promises NoRetake.
 type Bounds struct {
 	// Expiry is the earliest time at which the lease may have ended, other than by the release of
-	// this grant. Normally it is Extended plus the promised ShortestLease. Tampering, a retake or
-	// the release of another grant of the same lease can make it earlier.
+	// this grant. Normally it is Extended plus the shortest lease that the lock promises
+	// (history.Promises.ShortestLease). Tampering, a retake or the release of another grant of the
+	// same lease can make it earlier.
 	Expiry time.Duration
 	// Retaken is the earliest time at which the client may have retaken the lease, or Never.
 	Retaken time.Duration
 	// Kept is the time until which the client certainly had the lock, either through this grant or
-	// through a retake. Kept can be later than Expiry: if a retake ends this grant, the client
-	// still has the lock. Kept is 0 if the lock promises NoRetake.
+	// through a retake. Kept can be later than Expiry. For example, c0 retakes its lease. From then
+	// on the lease may count as the second grant's, so the Expiry of the first grant is the time of
+	// the retake. But c0 has had the lock throughout. Kept is 0 if the lock promises NoRetake.
 	Kept time.Duration
 	// KeptMode is the time until which the client certainly had the lock in the mode of this grant.
 	// It is earlier than Kept if the client may have retaken the lease in shared mode, which lets
@@ -102,17 +106,18 @@ type Bounds struct {
 	// Tampered is the first time, at or after Extended, at which something other than a client
 	// changed the lock's record. It is Never if there is no such time.
 	Tampered time.Duration
-	// Rank orders the grant among the lock's other grants. It equals Token, or is 0 if the order is
-	// unknown. The order is unknown if the lock promises no tokens, and after tampering, which may
-	// reset the tokens.
+	// Rank is the fencing token, if that can be used to order this grant among the lock's other
+	// grants. It is 0 if the lock promises no tokens. It is also 0 for a grant that may have come
+	// after tampering, because tampering may reset the tokens.
 	Rank uint64
 
 	// Reacquired means that this grant may itself be a retake of a lease that the client already
 	// had.
 	Reacquired bool
 	// Merged means that a call of this grant (its acquire, a renewal or its release) may have
-	// returned after a retake. The result of that call may then describe the retake, and not this
-	// grant.
+	// returned after a retake. The result of that call then proves nothing about this grant. For
+	// example, c0 loses the lease of grant 1 unnoticed, acquires again, and gets grant 2. The release
+	// of grant 1 then succeeds, but only because c0 has the lock again.
 	Merged bool
 	// MayEndEarly means that tampering or another call of the same client may have ended the lease
 	// before the release of this grant did.
@@ -171,8 +176,8 @@ type Hold struct {
 	// OpCrash. It is zero if the hold did not end, and for a replica.
 	EndOp history.Op
 	// Known is when the holder certainly knew that the hold had ended, or Never. It usually equals
-	// To. But if the time of a loss signal is uncertain, To is the earliest possible time of the
-	// signal, and Known is the latest.
+	// To. But the history may give only an interval for a loss signal, such as the time between two
+	// polls of the lease. To is then the start of that interval, and Known is its end.
 	Known time.Duration
 	// Confirmed is when the holder last asked whether its lease was valid and was told that it was.
 	// It is 0 if the holder never got that answer.

@@ -69,12 +69,13 @@ type Lock struct {
 	Holds []*Hold
 	// Acquires has all acquires, whatever their result, in the order in which they were invoked.
 	Acquires []*Call
-	// Attempts has the calls that gave no grant, but that may have changed the lock or may name its
-	// holder:
+	// Attempts has the calls that gave no grant, but that may have changed the lock, or whose result
+	// says which client holds it:
 	//
-	//   - The acquires that failed or are in doubt. An acquire that never took effect
-	//     (history.Failure.NotApplied) is included only if it names a holder.
-	//   - The inspects that reported a holder. An inspect asks who holds a lock, without acquiring it.
+	//   - The acquires that failed or are in doubt. If an acquire is known to have had no effect
+	//     (history.Failure.NotApplied), it is included only if its result names a holder.
+	//   - The inspects that reported a holder. An inspect asks who holds a lock, without acquiring
+	//     it.
 	//
 	// The calls that ended come first, in the order in which they ended. Then come the calls that
 	// never ended. Last come the entries that are not real calls, but stand for a delayed request
@@ -84,7 +85,7 @@ type Lock struct {
 	// the lock's record. In a probe, a fault that breaks the server's guarantees counts as such a
 	// change.
 	Tampered []time.Duration
-	// Damaged has, for each element of Tampered, the period in which that change may affect calls.
+	// Damaged has, for each element of Tampered, the interval in which that change may affect calls.
 	Damaged []Span
 }
 
@@ -114,12 +115,14 @@ func (x *Index) TimeOrEnd(event int) time.Duration {
 }
 
 // WaitEnd returns when the caller of the acquire k stopped waiting for the lock: when k ended, when
-// the caller gave up, or when the recording ended, whichever came first.
+// the caller gave up, or when the recording ended, whichever came first. An acquire may end some
+// time after its caller gave up, because the library may first have to clean up.
 func (x *Index) WaitEnd(k *Call) time.Duration { return min(k.To, x.TimeOrEnd(k.GiveUpEvent)) }
 
 // WaitsBefore is like WaitEnd, but returns Never if the acquire k was still waiting when the
-// recording ended. Use t < x.WaitsBefore(k) to test whether k was still waiting at a time t. With
-// WaitEnd, that test would wrongly fail at the last instant of the recording.
+// recording ended. WaitEnd returns x.End in that case, as if k had stopped waiting then. So to test
+// whether k was still waiting at a time t, use t < x.WaitsBefore(k), which is right even if t is
+// x.End.
 func (x *Index) WaitsBefore(k *Call) time.Duration {
 	if k.GiveUpEvent < 0 {
 		return k.To
@@ -151,13 +154,14 @@ func (l *Lock) GrantsIn(from, to time.Duration) (lo, hi int) {
 }
 
 // WritersAfter returns a function that tells by when a client that held l at a time t had certainly
-// lost the lock. That function looks at the successful exclusive acquires of l that were sent after
-// t. It returns the earliest time at which one of those acquires returned, or Never if there is
-// none.
+// lost the lock. For example, c0 holds l at t, and c1 sends an exclusive acquire after t. By the
+// time that acquire succeeds, c0 must have lost the lock. So the function looks at the successful
+// exclusive acquires of l that were sent after t. It returns the earliest time at which one of them
+// returned, or Never if there is none.
 //
-// If "unlimited" is true, only acquires that wait without a time limit count. A fair lock does not
-// let such an acquire overtake earlier waiters. So by the returned time, the clients that were
-// waiting at t have also left the queue.
+// If the parameter "unlimited" is true, only acquires that wait without a time limit count. A fair
+// lock does not let such an acquire overtake earlier waiters. So by the returned time, the clients
+// that were waiting at t have also left the queue.
 func (x *Index) WritersAfter(l *Lock, unlimited bool) func(time.Duration) time.Duration {
 	writers := slices.DeleteFunc(slices.Clone(l.Grants), func(g *Grant) bool {
 		limited := g.Acquire.Try || x.Events[g.Acquire.Began].HasLimit

@@ -14,8 +14,8 @@ type Exemption uint8
 const (
 	// NotExempt means that the case is checked.
 	NotExempt Exemption = iota
-	// ExemptOwnLease means that two grants to one client may be a single lease in the store. If
-	// they are, releasing one of the grants also ends the other, for example.
+	// ExemptOwnLease means that two grants to one client may be a single lease in the store. For
+	// example, releasing one of the grants may then also end the other.
 	ExemptOwnLease
 	// ExemptUnknownOutcome means that a request got no definite answer, and may have taken effect.
 	ExemptUnknownOutcome

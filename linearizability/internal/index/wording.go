@@ -39,9 +39,9 @@ func DetailSuffix(detail string) string {
 	return ": " + detail
 }
 
-// CountNote returns a suffix such as " (the first of 3)", for a message that describes only one of
-// several violations. In this example, the arguments are "first" and 3. The suffix is empty if there
-// is at most one violation.
+// CountNote returns a suffix for a message that describes only one of several violations. For
+// example, CountNote("first", 3) is " (the first of 3)". The suffix is empty if there is at most
+// one violation.
 func CountNote(which string, count int) string {
 	if count <= 1 {
 		return ""

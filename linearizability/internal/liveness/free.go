@@ -36,8 +36,9 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 // "at" are taken into account.
 func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Duration {
 	from, end := h.From, h.Known
-	// In many libraries a reentry is just another acquire. If the holder has lost the lock and nobody
-	// else has it, a reentry then takes a new lease. That lease lasts until the holder gives it up.
+	// A reentry can make the holder block others for longer than h lasted. In many libraries a
+	// reentry is just another acquire. For example, c0 loses its lease, and reenters while the lock
+	// is free. That takes a new lease, which lasts until c0 releases the grant or crashes.
 	if k := h.Grant.LastSuccess(history.OpReenter, at); k != nil {
 		from, end = k.From, h.Grant.GivenUp()
 		if !p.Profile.Renewed {
@@ -46,7 +47,8 @@ func mayBlockUntil(p *timeline.Pass, h *index.Hold, at time.Duration) time.Durat
 			end = min(end, k.To+p.Expiry)
 		}
 	}
-	// A holder that has been replaced blocks nobody, even if it does not know of its loss.
+	// Once another client has taken the lock over, h blocks nobody, even if the holder of h does not
+	// know of its loss.
 	if next := p.Takeover(h, from, end); next != nil {
 		return next.From
 	}
@@ -59,8 +61,8 @@ type releaseQuality int
 const (
 	// notAtAll means that the lock is held, or that a lease may have been left in the store to expire.
 	notAtAll releaseQuality = iota
-	// despiteBriefFaults means that brief faults may have left a lease in the store, but have healed.
-	// A good lock would by now have noticed that lease and removed it.
+	// despiteBriefFaults means that brief faults may have left a lease in the store. Those faults
+	// have healed, so a good lock would by now have noticed that lease and removed it.
 	despiteBriefFaults
 	// cleanly means that the lock must be free in the store, because no recent request failed or
 	// timed out.
@@ -75,15 +77,18 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	if !isFree {
 		return notAtAll, 0
 	}
-	// Only recent holds, calls and faults matter. Any lease that was left behind more than p.Expiry
-	// before the last hold ended has expired by now.
+	// A lease that is left behind in the store blocks others for at most p.Expiry. So a hold, call or
+	// fault that ended before the time "expired" cannot have kept the lock taken after the last hold.
+	// The comments below call the other holds, calls and faults recent.
 	expired := since - p.Expiry
 	// repeatedAt has, by client, the time at which the client repeated a release that had been
-	// canceled. The repeated release removes whatever that client has left in the store. So the
-	// client's calls and faults before that time no longer matter.
+	// canceled. For example, the script cancels a release by c0, which fails, and so c0 calls release
+	// again. That second call removes whatever c0 has left in the store. So the calls and faults of
+	// c0 before that time no longer matter.
 	repeatedAt := map[int]time.Duration{}
 
-	// Every recent hold must have been released, unless another client has taken its place.
+	// A recent hold that was not definitely released may have left its lease in the store, unless
+	// another client has taken the lock over since.
 	for _, h := range p.HoldsOf(lock) {
 		if end := mayBlockUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
@@ -98,8 +103,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, last.To)
 	}
 
-	// A recent call that failed or was canceled may have left a lease behind. A repeated release
-	// does not count as such a call.
+	// A recent call that failed or was canceled may have left a lease behind. Ignore a repeated
+	// release, which the loop above has judged already. It may fail just because the lease is gone.
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
@@ -107,7 +112,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	})
 	how = cleanly
 	if inDoubt {
-		// The loop below raises this to despiteBriefFaults if there were recent faults, and all of
+		// The loop below changes this to despiteBriefFaults if there were recent faults, and all of
 		// them were brief and have healed.
 		how = notAtAll
 	}
@@ -129,9 +134,10 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	return how, since
 }
 
-// releaseCalls returns two of the calls that tried to release h. "first" is the earliest of them.
-// "last" is the latest that had definitely freed the lock by the given time. The two differ if a
-// script repeated a failed release. Either is nil if there is no such call.
+// releaseCalls returns two of the calls that tried to release h. There may be several, because the
+// script of a probe may repeat a release that has failed (history.OpRepeat). The result "first" is
+// the earliest of them. The result "last" is the latest that had definitely freed the lock by the
+// given time. Either is nil if there is no such call.
 func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {

@@ -42,7 +42,8 @@ func demands(p *timeline.Pass) (all []*demand) {
 		lock   string
 	}
 	latest := map[key]*demand{}
-	// Two acquires belong to one demand only if the gap between them is shorter than this. Stalls
+	// Two acquires belong to one demand only if the gap between them is shorter than the duration
+	// "soon". That is the lock's polling interval plus about a quarter of a ttl (p.Release). Stalls
 	// of the host are subtracted from the gap.
 	soon := p.PollEvery + p.Release
 	for _, k := range p.Calls {
@@ -63,7 +64,8 @@ func demands(p *timeline.Pass) (all []*demand) {
 		d.To = min(k.To, k.Canceled, p.End)
 		switch {
 		case k.Try && !k.Returned():
-			// A try that hangs is not waiting for the lock. callReturns reports it.
+			// A try should not wait for the lock, so one that hangs does not extend the demand. The check
+			// callReturns, in termination.go, reports such a try.
 			d.To = k.From
 		case k.Waits() && mayRetry(k) && p.End-k.To < soon:
 			// The history ended before the next retry was due, so the client was still asking.
@@ -98,8 +100,9 @@ func waiterGranted(p *timeline.Pass) {
 // than the liveness timeout.
 func checkStuck(p *timeline.Pass, d *demand) bool {
 	k := d.last
-	// A fault, or a grant to another client, restarts the count of the waiting time. So measure the
-	// wait just before each fault and each such grant, as well as at the end of the demand.
+	// A wait counts only from the end of the last fault, and of the last hold of any client. So at
+	// the end of the demand it may look short, although it was too long before that fault or hold.
+	// Therefore also measure it just before each fault, and before other clients' grants.
 	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
 		free, isFree := freeSince(p, k.Lock, at)
 		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
@@ -124,8 +127,9 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 // of a successful acquire. An acquire counts only if d had by then lasted for longer than the
 // liveness timeout.
 //
-// The wait of d must be measured at those times. freeSince looks back only as far as the last hold,
-// so a later measurement would miss the time in which the lock was free before that hold.
+// The wait of d must be measured at those times. For example, c0 waits far too long for a free
+// lock. Then c1 acquires and releases the lock, and c0 is granted it at once. At the end of c0's
+// wait, the lock has been free only since the release by c1, so the wait looks short.
 func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 	for _, h := range p.HoldsOf(d.last.Lock) {
 		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
@@ -185,8 +189,8 @@ func workResumes(p *timeline.Pass) {
 	// there is such an event, it is 0, or -1 if the history is empty.
 	lastWork := min(0, len(p.Index.Events)-1)
 
-	// The function "check" judges the idle time from "last" to "next". The idle time counts from zero
-	// again at the end of each fault.
+	// The function "check" reports a symptom if the idle time from "last" to "next" was too long.
+	// After a fault, only the time since the end of that fault counts.
 	check := func(next time.Duration) {
 		for _, at := range p.TimesToCheck(index.Span{From: last, To: next}) {
 			for _, f := range p.Faults {
@@ -196,7 +200,8 @@ func workResumes(p *timeline.Pass) {
 			}
 			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
-				// The symptom names replica 1, which is the standby that should have taken over.
+				// A symptom must name one client, although all replicas were idle. Name c1, which in a
+				// probe is normally the standby that should have taken over.
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: 1, At: at}
 				events := []int{
 					lastWork,
@@ -229,9 +234,9 @@ func releaseFrees(p *timeline.Pass) {
 			continue
 		}
 		released, since := releasedSince(p, k.Lock, k.From)
-		// Judge the try only after a clean release, around which no request can have failed. The try
-		// is exempt if another client has asked for the lock since, because that client may have the
-		// lock, or be ahead in the queue of a fair lock.
+		// Judge the try only if the lock must be free in the store: it was released, and no recent
+		// request can have failed. The try is exempt if another client has asked for the lock since the
+		// release, because that client may have the lock, or be ahead in the queue of a fair lock.
 		if released != cleanly || p.Exempts(contested(p, k, since), index.ExemptMayBeHeld) {
 			continue
 		}
@@ -243,9 +248,9 @@ func releaseFrees(p *timeline.Pass) {
 	}
 }
 
-// contested reports whether the given try had a competitor: another client that was asking for the
-// lock at some time in [from, try.To]. A competing try does not count if it had been refused before
-// the given try began.
+// The function "contested" reports whether the given try had a competitor: another client that was
+// asking for the lock at some time in [from, try.To]. A competing try does not count if it had been
+// refused before the given try began, because it then has neither the lock nor a place in a queue.
 func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && k.Client != try.Client
@@ -254,9 +259,10 @@ func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	})
 }
 
-// waiterWakes checks that a blocking acquire notices a release within p.WakeUp. A long wait alone
-// does not show that the waiter missed the release, because a release can fail without saying so.
-// The proof that the lock was free is that another client's try succeeded during the wait.
+// waiterWakes checks that a blocking acquire notices a release within p.WakeUp. For example, c0
+// releases the lock, and c1 goes on waiting. That alone does not show that c1 missed the release,
+// because the release may have reported success without freeing the lock. But if a try by c2
+// succeeds while c1 still waits, the lock was free. So the check starts from the successful tries.
 func waiterWakes(p *timeline.Pass) {
 	for _, try := range p.Calls {
 		if !try.Try || !try.Succeeded() {
