@@ -12,32 +12,38 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A Mechanism is the name of a failure. It consists of the symptom, the call that is blamed, and
-// the kind of fault that is blamed. Mechanisms are compared with ==. The ID of a finding begins
-// with its mechanism, so renaming a mechanism invalidates the entries in users' baselines.
+// A Mechanism names the cause of a failure. It consists of the symptom, the call that is blamed, and
+// the kind of fault that is blamed. Mechanisms are compared with ==.
+//
+// Each finding has an ID, which begins with its mechanism as Kind formats it. A baseline lists the
+// accepted findings by their IDs. So after a mechanism is renamed, users' baselines no longer accept
+// its findings.
 type Mechanism struct {
-	// Call is what is blamed: a kind of call such as "release", a step, a script, or one of the
-	// constants LockCall and ServerCall.
+	// Call is what is blamed: a kind of call such as "release", the name of a step or a script, or one
+	// of the constants LockCall and ServerCall.
 	Call string
 	// Trigger says how that call was disturbed.
 	Trigger Trigger
 	// Symptom is the kind of the symptom.
 	Symptom verdict.SymptomKind
-	// Declare, if it is not zero, is what the subject could add to its contract so that the symptom
-	// would no longer be a violation.
+	// Declare is usually zero. Otherwise it is an addition to the subject's contract under which the
+	// symptom would not be a violation. For example, two threads of one client may hold a lock at once
+	// if the contract has SharedByThreads.
 	Declare history.Contract
 }
 
 // The values of Mechanism.Call that blame no call of a client.
 const (
-	// LockCall blames the lock as a whole, because the symptom would show whatever call was disturbed.
+	// LockCall blames the lock as a whole. It is for a symptom that does not depend on which call the
+	// fault has hit.
 	LockCall = "lock"
 	// ServerCall blames a server that has broken its own guarantees.
 	ServerCall = "server"
 )
 
-// ReuseSuffix is appended to the name of a script in Mechanism.Call if the symptom showed only
-// after the script's last release, when a client took the lock again.
+// ReuseSuffix marks a symptom that showed only after the script's last release, when a client took
+// the lock again to test that it still works. Mechanism.Call is then the name of the script,
+// followed by this suffix.
 const ReuseSuffix = "+" + script.StepReuse
 
 // A Trigger says how a fault disturbs a call. Many faults have the same trigger, because they look
@@ -62,8 +68,8 @@ const (
 	ServerBroken Trigger = "server-contract"
 	// AnyFault means that the symptom does not depend on the kind of fault.
 	AnyFault Trigger = "any"
-	// AfterFault means that the symptom needs further calls after a fault. Mechanism.Call then names
-	// those calls.
+	// AfterFault means that a fault alone does not cause the symptom, which shows only if certain
+	// calls follow the fault. Mechanism.Call then names those calls.
 	AfterFault Trigger = "after-fault"
 )
 
@@ -93,18 +99,20 @@ func (m Mechanism) Kind() string { return m.Call + "/" + string(m.Trigger) + "/"
 // Undeclared reports whether the symptom would be allowed if the subject declared another contract.
 func (m Mechanism) Undeclared() bool { return m.Declare != history.Contract{} }
 
-// General reports whether m blames neither a call nor a kind of fault.
+// General reports whether m blames the lock as a whole, and no particular call or kind of fault.
 func (m Mechanism) General() bool { return m.Call == LockCall && m.Trigger == AnyFault }
 
-// SameCall reports whether m and other blame the same call. A general mechanism agrees with any other.
+// SameCall reports whether the two mechanisms blame the same call. It also returns true if either of
+// them is General, and so blames no particular call.
 func (m Mechanism) SameCall(other Mechanism) bool {
 	return m.General() || other.General() || m.Call == other.Call
 }
 
-// ByContract returns the mechanism of a symptom that does not depend on which call was disturbed.
-// There are three such cases:
+// ByContract returns the mechanism of the symptom s of the run r, if s follows from what kind of
+// lock the subject is, and not from a bug in one call. There are three such cases:
 //
-//   - Another declared contract would allow the symptom. The lock as a whole is blamed.
+//   - The symptom would be allowed if the subject declared another contract. The lock as a whole is
+//     blamed.
 //   - The lock has no means to prevent the symptom, and the fault made the server break its own
 //     guarantees. The server is blamed.
 //   - The lock has no means to prevent the symptom, and the server kept its guarantees. The lock as
@@ -114,8 +122,9 @@ func (m Mechanism) SameCall(other Mechanism) bool {
 func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	f := r.Scenario.Probe.Fault
 	m = Mechanism{Call: LockCall, Trigger: AnyFault, Symptom: s.Kind, Declare: s.Declare}
-	// A limitation is a symptom that the lock has no means to prevent. The grade alone does not
-	// identify one, because --strict grades it as a violation. s.Lacks is set even then.
+	// A symptom that the lock has no means to prevent is normally graded as a limitation. With the
+	// flag --strict it is graded as a violation, so look at s.Lacks too. That field names the missing
+	// means, such as "a deadline", whatever the grade.
 	excusable := s.Grade == verdict.GradeLimitation || s.Lacks != ""
 	switch {
 	case m.Undeclared():
@@ -129,8 +138,8 @@ func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 	return m, true
 }
 
-// undeclaredTrigger returns the trigger of the symptoms that declaring c would allow, such as
-// "undeclared-fixed".
+// undeclaredTrigger returns a trigger such as "undeclared-fixed". It is the trigger of a symptom
+// that would be allowed if the subject declared the contract c.
 func undeclaredTrigger(c history.Contract) Trigger {
 	name := "undeclared"
 	if c.Lease != "" {
@@ -148,23 +157,24 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 	return Mechanism{Call: cmp.Or(p.Point.Step, p.Script), Trigger: TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
 }
 
-// Grouping says how a workload's failures are grouped into findings. It concerns only bugs. A bug
-// is a violation that no declared contract would allow.
+// Grouping says how a workload's failures are grouped into findings. It concerns only bugs. Here a
+// bug is a violation that would remain one whatever contract the subject declared.
 type Grouping struct {
-	// IDPerProbe gives each probe that shows a bug an ID of its own, even if a simpler probe shows
-	// the same mechanism. A baseline that accepts a symptom after one fault then does not accept
-	// the symptom after another fault.
+	// IDPerProbe gives each probe that shows a bug a finding ID of its own. Without it, a bug gets the
+	// ID of a simpler probe if that probe shows the same mechanism.
 	//
-	// Set IDPerProbe if the subject's calls cannot be seen, so that only the fault tells bugs
-	// apart.
+	// Set IDPerProbe if Lockproof cannot see the subject's calls, as in an application. Two different
+	// bugs may then have the same mechanism, and differ only in the fault that provokes them. If they
+	// shared an ID, a baseline that accepts one would hide the other.
 	IDPerProbe bool
-	// SameCause reports whether two bugs with the same symptom probably have the same cause. It gets
-	// the mechanism of each bug; "simpler" is that of the bug with the simpler probe. If the result
-	// is true, the report lists the other bug under the finding of the simpler one. That changes no
-	// ID. SameCause must not be nil.
+	// SameCause reports whether two bugs with the same symptom probably have the same cause. Its two
+	// parameters are the mechanisms of the bugs, and the second belongs to the bug with the simpler
+	// probe. If the result is true, the report lists the first bug under the finding of the second.
+	// Both bugs keep their IDs. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
-	// ByMechanismAlone lets SameCause alone decide whether one bug is listed under another. If it
-	// is false, package explore also compares the probes of the two bugs; see failure.simplifiesTo
-	// in that package.
+	// ByMechanismAlone makes package explore compare two bugs only with SameCause. If it is false,
+	// package explore also compares their probes. For example, if one probe shows a bug without any
+	// fault, and a second probe shows the same symptom with the same calls and a fault, then the second
+	// bug is listed under the first. See failure.simplifiesTo in that package.
 	ByMechanismAlone bool
 }

@@ -1,6 +1,7 @@
 package workload
 
-// This file applies the user's selection of probes, Exploration.Only, to the plan.
+// This file lets the user run only some probes of the plan. The user selects them by the names in
+// Exploration.Only.
 
 import (
 	"fmt"
@@ -10,11 +11,12 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 )
 
-// Select leaves out the planned probes that no name in e.Only selects, by marking them as optional.
-// It does nothing if e.Only is empty. A workload calls it once, after it has added its probes.
+// Select restricts the plan to the probes that the names in e.Only select. It marks all other probes
+// as optional, which means that they run only if they are needed to shrink a finding. Select does
+// nothing if e.Only is empty. A workload calls it once, after it has added its probes.
 //
-// The argument lookUp returns the probes that a name selects. If lookUp is nil, Select uses
-// e.LookUp. Select returns an error if a name selects nothing, unless the exploration is incomplete.
+// The parameter lookUp returns the probes that a name selects. If lookUp is nil, Select uses
+// e.LookUp. Select returns an error if a name selects nothing, unless e.Incomplete is set.
 func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	if len(e.Only) == 0 {
 		return nil
@@ -27,7 +29,9 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 	}
 	for _, name := range e.Only {
 		found := lookUp(name)
-		// In an incomplete exploration, the name may belong to a step that was never reached.
+		// If e.Incomplete is set, the plan may lack probes. For example, a measurement may have ended
+		// before the release, so that no probes of the release were planned. A name that selects nothing
+		// may then still be correct.
 		if len(found) == 0 && e.Incomplete == "" {
 			return fmt.Errorf("%q selects no probe of this lock, by the beginning of its name or by its fault", name)
 		}
@@ -39,8 +43,8 @@ func (e *Exploration) Select(lookUp func(name string) []Planned) error {
 }
 
 // LookUp returns the planned probe with the given name. Failing that, it returns all planned probes
-// for which Matches is true. Failing that too, it returns the probes whose names differ from the
-// given name only in the index of the request, and tells the user so.
+// for which Matches is true. Failing that too, it returns the probes that have the same fault and
+// reaction as the named one, at other requests of the same step. It then tells the user so.
 func (e *Exploration) LookUp(name string) []Planned {
 	if x := e.Find(name); x != nil {
 		return []Planned{x}
@@ -60,8 +64,9 @@ func (e *Exploration) LookUp(name string) []Planned {
 	return nearest
 }
 
-// SplitName returns what comes before and after the index of the request in the name of a probe.
-// For "release/3/delay-request/leaves", these are "release" and "delay-request/leaves".
+// SplitName returns what comes before and after the number in the name of a probe. That number says
+// which request of the step the fault hits. For "release/3/delay-request/leaves", the results are
+// the step "release", and "delay-request/leaves", which names the fault and the reaction.
 func SplitName(name string) (step, variant string) {
 	step, rest, _ := strings.Cut(name, "/")
 	_, variant, _ = strings.Cut(rest, "/")

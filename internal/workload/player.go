@@ -15,18 +15,17 @@ import (
 // A Player plays the probes of one subject on this host. It owns the servers and processes that
 // outlive a probe. Its methods other than Close must be safe for concurrent use.
 type Player interface {
-	// Play runs the probe s.Probe under the conditions of the Assignment. It returns the result,
-	// which has not been checked yet. With an error, the result has what happened until then, or is
-	// nil.
+	// Play runs the probe s.Probe under the conditions of the Assignment. It returns the result, which
+	// has not been checked yet. If Play returns an error, the result has what happened before the
+	// error, or is nil.
 	//
-	// Play must set the result's fields Outcome and Scenario, as Driver.Record does. It need not
-	// put a profile into the field Params. Package explore fills in the probe's profile if there is
-	// none.
+	// Play must set the result's fields Outcome and Scenario, as executor.Driver.Record does. It may
+	// leave the result's Params.Profile nil, and package explore then sets it to the probe's profile.
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
-	// Lane returns the lane that a probe needs.
+	// Lane returns the Lane in which the given probe must run.
 	Lane(script.Probe) Lane
 	// Workers returns how many probes like s.Probe may run side by side against a real server. The
-	// placement says which of their clients get new processes.
+	// second parameter says which clients of those probes get new processes.
 	Workers(s scenario.Scenario, at executor.Placement) int
 	// Isolated reports whether every probe starts a real server and new processes of its own.
 	//
@@ -64,16 +63,17 @@ type Assignment struct {
 	Placement executor.Placement
 	// Lane is the lane in which the probe runs.
 	Lane Lane
-	// Retries counts the earlier runs of the probe that allowed no verdict. Each retry halves the
-	// number of probes that may run beside this one, because a busy host may have spoiled the
-	// earlier runs.
+	// Retries counts the earlier runs of the probe that ended without a verdict. A busy host may have
+	// spoiled those runs. So each retry halves the number of probes that may run beside this one.
 	Retries int
-	// Samples is positive only if the run is part of a measurement of the subject. It is then the
-	// number of probes that were passed to Explorer.Measure together.
+	// Samples is positive only if the run is a sample, that is, part of a measurement of the subject.
+	// It is then the number of probes that were passed to Explorer.Measure together. No more than that
+	// many run side by side, because a busy host would lengthen the measured times.
 	Samples int
-	// TriesSharing turns the assignment into a question: can the clients of different probes share
-	// processes? Play then tries that out instead of playing the probe. It returns no result, and a
-	// nil error means yes. A player gets such an assignment only if its own workload asks for it.
+	// TriesSharing turns the assignment into a question: can one process host clients of several
+	// probes at once? Player.Play then tests that instead of playing the probe. It returns no result,
+	// and a nil error means yes. A player gets such an assignment only if its own workload asks the
+	// question, so other players may ignore the field.
 	TriesSharing bool
 }
 
@@ -110,10 +110,10 @@ const (
 	MaxWorkers = 96
 )
 
-// ErrNoServer is the answer to Assignment.TriesSharing for a backend without a server. With a
-// server, the crash of one client in a shared process is imitated by cutting that client's
-// connections. Without a server there are no connections to cut, so each client needs a process of
-// its own that can be killed.
+// ErrNoServer is the error with which Player.Play answers no to Assignment.TriesSharing if the
+// backend has no server. A process that hosts several clients cannot be killed to crash only one of
+// them. So such a crash is imitated by cutting that client's connections to the server. Without a
+// server there are no connections to cut, so each client needs a process of its own.
 var ErrNoServer = errors.New("the backend has no server")
 
 // ErrWrongKind means that the subject is not of the workload's kind, for example because the

@@ -1,8 +1,9 @@
 package library
 
-// This file plays the generated scripts, which are sequences of calls such as
-// "A.acquire+B.wait+A.release". Package script defines the calls, and the threads that make them,
-// such as A and B. To challenge a lease is to let the observer try the lock, which must be refused.
+// This file plays sequences, which are generated scripts such as "A.acquire+B.wait+A.release".
+// Package script defines the calls, and the threads that make them, such as A and B. Each kind of
+// call is a verb, such as script.VerbAcquire. To challenge a lease is to let the observer try the
+// lock, and a correct lock refuses that try.
 
 import (
 	"cmp"
@@ -16,21 +17,21 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// playSequence plays a generated script. After the calls of s, it lets each remaining waiter have
-// its turn and releases every lease, so the lock must become free. Then the victim and the contender
-// must each be able to take and keep the lock again. A role that never acquires in s is left out of
-// that last test.
+// playSequence plays the sequence s in three parts. First it makes the calls of s. Then it releases
+// every lease and lets each remaining waiter have its turn, so the lock must become free. Finally it
+// tests that the victim and the contender can each take and keep the lock again, but leaves out a
+// client that has no acquire in s.
 func (p *player) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
 	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
 	p.step(script.StepEnding, p.drain)
-	// Give up on a fault that has still not fired, now that the calls of s and their releases are
-	// over.
+	// If the fault has still not fired, then the request at which it is aimed never came. Remove the
+	// fault and halt the player, so that the fault cannot hit a later call instead.
 	p.disarm()
 	p.step(script.StepReuse, func() {
 		p.fill()
 		for _, role := range []int{victim, contender} {
-			// The role takes its turn in the mode of its last acquire.
+			// This client acquires in the same mode, shared or exclusive, as in its last acquire in s.
 			for _, c := range slices.Backward(s) {
 				if c.Acquires() && c.Holder.Role() == role {
 					p.takeTurn(role, subject.Options{Shared: c.Shared()})
@@ -42,13 +43,16 @@ func (p *player) playSequence(s script.Sequence) {
 	})
 }
 
-// makeCalls makes the calls of s. After each call, a waiter gets the lock if the lock is free, and
-// the observer challenges all leases.
+// makeCalls makes the calls of s. If a call leaves the lock free while a client is waiting,
+// makeCalls waits until a waiter is granted the lock. After each call, the observer challenges all
+// leases.
 //
-// If the step "last" is not zero, the last call of s is made as that step, with the probe's faults
-// armed.
+// The parameter "last" is either zero, or the step at which the probe's faults are aimed. If it is
+// not zero, makeCalls arms the faults before the final call of s, and records that call as this
+// step.
 func (p *player) makeCalls(s script.Sequence, last script.Step) {
-	// mayExpire is true once a lease has a planned reason to expire: a fault, or script.VerbPass.
+	// mayExpire is true once the probe itself may have made a lease expire. A fault can do that, and
+	// so can script.VerbPass, which lets more time pass than a lease lasts.
 	mayExpire := p.probe.HasFault()
 	for i, c := range s {
 		call := func() {
@@ -57,7 +61,8 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 		}
 		switch {
 		case c.Verb() == script.VerbBusy:
-			// This verb only changes how the next call is made.
+			// This verb is not a call. It makes the next call run while another request of the victim is
+			// delayed; see the next case.
 			continue
 		case i > 0 && s[i-1].Verb() == script.VerbBusy:
 			p.whileBusy(func() { p.makeCall(c) })
@@ -74,8 +79,10 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			return
 		}
 		mayExpire = mayExpire || c.Verb() == script.VerbPass
-		// Skip the probe if a lease may have expired for no planned reason, and the host has stalled.
-		// The calls then did not test what they were meant to, so the probe must not count as passed.
+		// A stall of the host may make a lease expire while the sequence assumes that the lease is
+		// valid. For example, in "A.acquire+A.release", the release may come only after the expiry.
+		// The sequence has then not tested what it was meant to. So mark the probe as skipped, which
+		// keeps it from counting as passed.
 		if !mayExpire && p.outlived(p.holders[c.Holder]) && p.starved() {
 			p.skip(tooSlow)
 		}
@@ -98,9 +105,11 @@ func (p *player) makeCall(c script.Call) {
 		p.release(a)
 		p.letWaitersErr()
 	case script.VerbRenew:
-		// Let a fixed lease age first, because a renewal directly after the grant could not show that
-		// it extends the lease. Do not wait after whileBusy, which keeps a request delayed during the
-		// call and would have to prolong that delay.
+		// Let a fixed lease age first. A renewal directly after the grant would hardly move the end of
+		// the lease, so the probe could not tell whether the renewal works.
+		//
+		// Do not sleep if script.VerbBusy has come before (p.wasBusy). That verb delays another request
+		// of the victim during this call, and the delay would have to last through the sleep.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}
@@ -129,7 +138,8 @@ func (p *player) makeCall(c script.Call) {
 			p.call(history.OpClose, a)
 			p.finish(p.of[victim]...)
 		}
-		// End whatever the closing of the client has not ended.
+		// The close may have left some of the victim's acquires waiting or holding. Cancel or release
+		// those.
 		p.release(p.of[victim]...)
 	case script.VerbCrash:
 		p.crash(c.Holder.Role())
@@ -181,14 +191,16 @@ func (p *player) awaitNext() {
 // client still holds. It returns as soon as no client is waiting.
 func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
-// releaseOrRepeat ends the acquires of the set.
+// releaseOrRepeat cancels each of the given acquires that is waiting, and releases each that has a
+// lease.
 func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 	// If an earlier release has failed, repeat it.
 	if slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return status(a).Unreleased }) {
 		p.begin(history.OpRepeat, set...)
 		p.finish(set...)
 	}
-	// Test that the late release of a stale lease does not free the lock of the next holder.
+	// If a lease is stale, another client may hold the lock by now. Challenge that client's lease
+	// after the release, to test that releasing the stale lease has not freed the lock.
 	if some(p.stale, set) {
 		p.step(script.StepLateRelease, func() {
 			p.release(set...)
@@ -202,8 +214,9 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 // renewed.
 func (p *player) pass() {
 	p.sleep(instant)
-	// Wait until a fixed lease has expired and another client has taken the lock over. That client is
-	// a waiter or, if nobody waits, the observer. The time of its grant shows when the lease ended.
+	// If leases are fixed, wait until the current one has expired and another client has taken the
+	// lock over. That client is a waiter or, if nobody waits, the observer. The time of its grant
+	// shows when the lease ended.
 	if p.fixed() {
 		waiters := where(p.ofRoles, waiting)
 		p.awaitTakeover(waiters...)
@@ -212,14 +225,16 @@ func (p *player) pass() {
 		}
 		return
 	}
-	// A renewed lease must last, so it is challenged halfway and at the end.
+	// Otherwise the library renews the lease, which must therefore last. Challenge it halfway through
+	// the wait and at the end.
 	const challenges = 2
 	for range challenges {
 		p.sleep(p.overstay() / challenges)
 		p.challengeAll()
 	}
 	if p.fault.armed() {
-		// The fault may be aimed at a renewal that is still to come.
+		// The fault may be aimed at a renewal that the victim has not sent yet. Wait as long again, to
+		// give the fault time to fire.
 		p.sleep(p.overstay())
 	}
 }

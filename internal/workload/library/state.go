@@ -18,8 +18,9 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// status returns the status of an acquire. A halted player makes no calls, and returns nil in place
-// of an acquire. Such a nil acquire counts as failed.
+// status returns the status of an acquire, which may be nil. A halted player makes no calls, so its
+// methods return nil when they are asked to start an acquire. For nil, status returns the status of
+// an acquire that has ended without a grant.
 func status(a *executor.Acquisition) executor.Status {
 	if a == nil {
 		return executor.Status{State: executor.Done}
@@ -110,8 +111,10 @@ func (p *player) outlived(a *executor.Acquisition) bool {
 // unaware reports whether the acquire's holder still believes that its lease is valid.
 func (p *player) unaware(a *executor.Acquisition) bool {
 	s := status(a)
-	// An expiry counts only if the lock has no loss signal. With a loss signal, the holder may rely
-	// on the signal and need not watch the deadline.
+	// A holder knows that its lease has ended if the lock has signaled the loss. If the lock has no
+	// loss signal, the holder must watch the deadline instead, and so also knows once the deadline has
+	// passed. With a loss signal, a passed deadline does not count, because the holder may rely on the
+	// signal alone.
 	knows := s.Lost || s.Expired && !p.probe.Profile.LossSignal
 	return holding(a) && !knows
 }
@@ -119,11 +122,12 @@ func (p *player) unaware(a *executor.Acquisition) bool {
 // mustSignalLoss reports whether the victim must get a loss signal once another client has been
 // granted the lock.
 func (p *player) mustSignalLoss() bool {
-	// The lock is a mutex if the probe has only its three usual clients. The probe of a semaphore
-	// has extra clients, which hold the other permits.
+	// The lock is a mutex if the probe has only the victim, the contender and the observer. The probe
+	// of a semaphore has extra clients, which hold all permits but one.
 	mutex := p.scenario.Clients == len(p.of)
-	// A semaphore with fixed leases need not signal, because a grant to another client does not show
-	// that the victim has lost its permit. The permit of a third client may have expired instead.
+	// A semaphore with fixed leases is an exception. For example, the victim and an extra client hold
+	// the two permits, and the extra client's lease expires. The contender is granted that permit. The
+	// victim has lost nothing, so no loss signal is due.
 	return p.probe.Profile.LossSignal && (mutex || !p.fixed())
 }
 
@@ -141,10 +145,14 @@ func (p *player) hit(client int) bool {
 }
 
 // scope returns whom the faults so far have hit: a client of the given acquires (ThisClient), only
-// another client (OtherClient), or nobody (NoFault). The checker's time limit for a call depends on
-// the scope. That limit is longest for ThisClient and shortest for NoFault.
+// another client (OtherClient), or nobody (NoFault).
+//
+// The scope decides how long a correct lock may need for a call, and so how long the player waits.
+// After a fault of another client, a call may have to wait until that client's lease expires. After
+// a fault of its own, a client may also have to reconnect.
 func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
-	// The method whileBusy delays a request of the victim, and that delay counts as a fault too.
+	// script.VerbBusy delays a request of the victim and sets p.wasBusy. That delay counts as a fault
+	// too.
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
 	switch {
 	case slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return concerned(status(a).Client) }):
@@ -161,10 +169,14 @@ func (p *player) victimTimeout() time.Duration {
 	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
-// sessionAtRisk returns for how much longer the victim's session may expire because of heartbeats
-// that it missed during the fault. That matters because the end of a session also ends leases that
-// were granted after the fault. The result is 0 or less if there is no such risk, for example if
-// the fault was a crash or a wrong clock.
+// sessionAtRisk returns for how much longer the victim's session may expire because of the fault.
+//
+// For example, a partition makes the victim miss some heartbeats. The partition heals, and the
+// victim is granted a new lease. The store may still expire the session for the missed heartbeats,
+// and that ends the new lease too.
+//
+// The result is 0 or less if there is no such risk, for example if the fault was a crash or a wrong
+// clock.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {
@@ -210,13 +222,16 @@ func (p *player) silent() bool {
 
 // settled reports whether the victim has finished reacting to the fault.
 func (p *player) settled() bool {
-	// The victim reacts to the start of the fault, or to its end if it has ended.
+	// The variable "since" is the time of the event to which the victim is reacting: the end of the
+	// fault if it has ended, and otherwise its start.
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
-	// The victim has not settled while one of its calls is in progress. An acquire that has gone
-	// back to polling does not count.
+	// The victim has not settled while one of its calls is in progress. The exception is an acquire
+	// that has repeated a request since that event. Such an acquire is polling as usual, and may go on
+	// doing so for as long as the lock is held.
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
-	// Nor has it settled while a request that the fault hit has no reply.
+	// The victim has also not settled while a request that the fault hit has no reply.
 	inFlight := func(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
-	// A victim that has just been restarted (p.cold) has nothing to react to.
+	// p.cold is set if the victim has crashed and its new process has made no call yet. That process
+	// has nothing to react to.
 	return p.cold || !some(pending, p.of[victim]) && !slices.ContainsFunc(p.requests(victim, p.began), inFlight)
 }

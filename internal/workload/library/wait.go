@@ -42,8 +42,10 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 	if p.halted() {
 		return
 	}
-	// The stage "arming" keeps a fault from halting the player before the current step has begun its
-	// call. A step waits only after it has begun that call, so the stage can end here.
+	// A fault may fire as soon as it is armed, before the player has begun the call that the fault is
+	// meant to hit. If the player halted then, it would skip that call. So a fault does not halt the
+	// player while p.stage is "arming". The player waits only after it has begun the call, so from
+	// here on a fault may halt it again.
 	if p.stage == arming {
 		p.stage = inScript
 	}
@@ -71,10 +73,12 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 }
 
 // queryLeases asks holders whether their leases are still valid, and so puts the answers into the
-// history. It acts at regular intervals, and after each new grant.
+// history. It does nothing unless the time p.nextQuery has come, or there has been a new grant since
+// it last ran.
 //
-// A query may send requests, which could be mistaken for renewals. So a holder is asked only if its
-// answer matters. A holder with a call in progress is never asked.
+// A library may answer such a query by sending a request to the store. In the log of requests, that
+// request could be mistaken for a renewal. So a holder is asked only if its answer matters. A holder
+// with a call in progress is never asked.
 func (p *player) queryLeases() {
 	// Count the grants, and find the time of the last.
 	grants := 0
@@ -97,21 +101,24 @@ func (p *player) queryLeases() {
 		if s.State != executor.Holding || s.Busy {
 			continue
 		}
-		// Renewals may move the deadline of a lease that is not fixed. In the script Hold, assume
-		// that the deadline may move, because that script is what measures whether leases are fixed.
+		// mayMove is true if renewals in the background may move the lease's deadline. That is so unless
+		// leases are fixed. The script Hold is the run that measures whether they are fixed, so during
+		// that script p.fixed cannot be trusted yet.
 		mayMove := !p.fixed() || p.probe.Script == script.Hold
 		// Once the fault has fired, ask every holder regularly. Before the fault, ask regularly only
 		// if the lease has a deadline that may move. Without a query, the history would not show the
 		// new deadline.
 		regularly := p.first.fired() || s.Validity > 0 && mayMove
-		// A fault may delay the reply that grants the victim the lock. The victim's grant then seems
-		// to be the last, although the store may have granted the lock to another client since. So
-		// assume that this has happened if another client got a grant after the victim's acquire
-		// began.
+		// The order in which acquires return may differ from the order of the grants in the store. For
+		// example, the store grants the victim the lock, and a fault delays the reply. The lease
+		// expires, and the contender is granted the lock. Then the reply arrives, and the victim's grant
+		// seems to be the last. So after a fault, assume that another client's grant has followed the
+		// victim's if it came after the victim's acquire began (s.Asked).
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked
 		})
-		// Always ask a holder if another grant has followed its own.
+		// Always ask a holder if another grant has followed its own, because the answer shows whether
+		// two clients believe that they have the lock.
 		overtaken := s.Granted < last || late
 		if overtaken || due && regularly {
 			a.Call(history.OpAsk)

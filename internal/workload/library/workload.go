@@ -1,7 +1,9 @@
 package library
 
-// This file connects the package to package explore. It has the Workload and its Player. The Player
-// runs each probe in an executor.Lab, which owns a server and the clients' processes.
+// This file connects the package to package explore, by implementing the interfaces
+// workload.Workload and workload.Player. The latter is implemented by the type labs, and not by the
+// type player, which plays only a single probe. Each probe runs in an executor.Lab, which owns a
+// server and the clients' processes.
 
 import (
 	"context"
@@ -37,9 +39,10 @@ func (Workload) Takes(subject subjects.Subject) bool { return subject.Applicatio
 func (Workload) NewPlayer(s workload.Setting) workload.Player {
 	l := labs{subject: s.Subject, lab: &executor.Lab{Backends: s.Backends}}
 	kind, _ := backend.Find(s.Backends, s.Backend) // if the backend is unknown, the first probe says so
-	// Give the probes that disturb their server a second server, so that they do not affect other
-	// probes. That is possible only if Lockproof starts the server itself. If Lockproof can restart
-	// the server, it can also start a second one.
+	// Some probes disturb their server, for example by restarting it. Give them a second server, so
+	// that they do not affect the probes that run beside them. Only a backend whose server Lockproof
+	// starts by itself can have a second one. kind.Restarts tells whether that is so, because
+	// Lockproof can restart only a server that it has started.
 	if kind.Restarts != nil && kind.Restarts() {
 		l.serverLab = &executor.Lab{Backends: s.Backends}
 	}
@@ -73,7 +76,8 @@ func (l labs) Lane(p script.Probe) workload.Lane {
 		return workload.LongLane
 	case disturbsServer(p) && l.serverLab != nil:
 		return workload.ServerLane
-	case disturbsServer(p) || strings.HasSuffix(p.Script, "burst"): // a burst takes all CPU time
+	case disturbsServer(p) || strings.HasSuffix(p.Script, "burst"):
+		// In a burst script, the clients call the lock as fast as they can, which takes all CPU time.
 		return workload.AloneLane
 	case needsOwn(p):
 		return workload.ProcessLane
@@ -90,8 +94,9 @@ func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
 	if at == executor.Shared || l.subject.Program == nil {
 		return workload.MaxWorkers
 	}
-	// With a longer lease, a probe spends more of its time waiting, so more probes can share a CPU.
-	// The measured time of a takeover serves as an estimate of the lease's length.
+	// A probe spends most of its time waiting, and its waits grow with the lease. So the longer the
+	// lease, the more probes can share a CPU. A takeover needs about one lease, so the measured time
+	// of a takeover serves as the lease's length.
 	leaseSeconds := int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
 	byCPU := workload.WorkersPerCPU * runtime.GOMAXPROCS(0) * leaseSeconds
 	byMemory := int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles)))
@@ -111,21 +116,24 @@ func (l labs) Close() error {
 	return errors.Join(l.lab.Close(), l.serverLab.Close())
 }
 
-// trySharing returns nil if the clients of different probes can share the processes of an adapter.
+// trySharing returns nil if one process of the adapter can host clients of several probes at once.
 // There are two conditions:
-//   - The backend has a server; see workload.ErrNoServer.
+//   - The backend has a server. The crash of one client in a shared process is imitated by cutting
+//     its connections to the server, which is impossible without one.
 //   - Each client keeps using its own proxy after another client in the same process has
 //     connected. An adapter that keeps its connection in a global variable fails this test.
 //
-// The error wraps executor.ErrSetup only if the first set of clients fails to start. Any later
-// failure merely shows that the processes cannot be shared.
+// trySharing starts one set of clients, and then a second set beside it. The error wraps
+// executor.ErrSetup only if the first set fails to start. Any later failure merely shows that the
+// processes cannot be shared.
 func (l labs) trySharing(ctx context.Context, s scenario.Scenario) error {
 	first := executor.RunSpec{Subject: l.subject, Scenario: s, Placement: executor.Shared}
 	second := first
 	second.Play = func(*executor.Driver) error { return nil }
 	var started, hasServer bool
-	// While the first clients exist, start a second set in the same processes. Then let the first
-	// clients acquire and release a lock.
+	// While the first set of clients exists, start a second set in the same processes. Then warm up
+	// the first set. The warm-up fails if one of its clients no longer sends its requests through its
+	// own proxy.
 	first.Play = func(d *executor.Driver) error {
 		started = true
 		hasServer = d.HasServer()
@@ -149,7 +157,7 @@ func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store 
 // needsOwn reports whether p cannot share its processes or its server with other probes.
 func needsOwn(p script.Probe) bool {
 	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
-	// A probe with the reaction script.Long shares no processes either, because Play starts new
-	// processes for it.
+	// A probe with the reaction script.Long also needs processes of its own, because the function Play
+	// starts new ones for it.
 	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long
 }

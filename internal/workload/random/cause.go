@@ -4,6 +4,11 @@ package random
 // examining the writes that the simulated store applied. Of the two clients whose holds overlap,
 // "the holder" had the lock first. "The next holder" was granted the lock while the holder still
 // relied on its own lease.
+//
+// A write is a removal, an unconditional write, or a conditional write, which the store applies only
+// if the record is as the client expects. The expiry of a record is listed as a write too, with
+// fault.Store as its client. A write is late if the store applied it after the call that sent it had
+// given up or crashed.
 
 import (
 	"slices"
@@ -16,9 +21,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// These are some of the values of executor.Result.Cause; describeOverwrite builds the others.
-// CauseOverwritten and CauseLateRemoval repeat two results of describeOverwrite, so that other
-// packages can test for them.
+// These are some of the values of executor.Result.Cause. The function describeOverwrite builds the
+// others from parts. CauseOverwritten and CauseLateRemoval equal two of the strings that it builds,
+// and are declared so that other packages can test for them.
 const (
 	CauseNoWrite      = "a client was granted the lock without a write to its record"
 	CauseEarlyGrant   = "the next holder took the record of the holder before its ttl had passed"
@@ -31,35 +36,38 @@ const (
 	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
 
-// cause returns a clause that says how the next holder got the lock while the holder still had it.
-// The argument writes lists the writes that the store applied during the run r, in order. cause
-// returns "" if r's violation is not one of mutual exclusion, or if the writes do not single out
-// one explanation.
+// The function cause returns a clause that says how the next holder got the lock while the holder
+// still had it. The parameter "writes" lists the writes that the store applied during the run r, in
+// order. The result is "" if r's violation is not one of mutual exclusion, or if the writes do not
+// single out one explanation.
 //
-// cause finds the write with which each of the two clients acquired the lock. It then follows the
-// changes of the record, beginning with the earlier of those two writes:
+// The function finds the write with which each of the two clients acquired the lock. It then follows
+// the changes of the record, beginning with the earlier of those two writes. In this diagram, time
+// runs from left to right:
 //
 //	holder       -- writes the record -- holds ------------------------------
 //	any client                   -- changes the record: the cause
 //	next holder                                  -- writes the record -- holds
 func cause(r *executor.Result, writes []sim.Write) string {
 	p := r.Violated()
-	// The writes explain nothing if the store broke its own guarantees, because such a store changes
-	// records without a write. They also explain nothing for a semaphore, where a second holder is
-	// normal.
+	// Looking at the writes is of no use if a fault made the store break its own guarantees, because
+	// such a store changes records without a write. It is also of no use for a semaphore, where a
+	// second holder is normal.
 	traceable := len(writes) > 0 && !r.Params.StoreContractBroken && r.Params.Promises.Holders <= 1
 	if !traceable || p == nil || p.Name != verdict.MutualExclusion {
 		return ""
 	}
-	// Find the grants of the two clients among the events that the violation cites.
+	// p.Events has the indexes of the events that show the violation. Find the grants of the two
+	// clients among them.
 	grants := slices.DeleteFunc(slices.Clone(p.Events), func(i int) bool { return r.History[i].Op != history.OpAcquire })
 	if len(grants) < 2 {
 		return ""
 	}
 	first, second := grants[0], grants[len(grants)-1]
-	// Give up in two cases. The overlap may have begun when an ended lease became valid again, and
-	// not at the second grant. Or both grants may belong to one client, so that the writes of the two
-	// acquires cannot be told apart.
+	// Give up if the overlap did not begin at the second grant. It may have begun later, when a lease
+	// that had ended became valid again, and the writes of the acquires do not explain that. Also give
+	// up if both grants belong to one client, because the writes of its two acquires cannot be told
+	// apart.
 	if r.History[second].At != p.At || r.History[first].Client == r.History[second].Client {
 		return ""
 	}
@@ -78,7 +86,8 @@ func cause(r *executor.Result, writes []sim.Write) string {
 		}
 		wrote = append(wrote, lastWrite(writes, p.Lock, e.Client, invoked, e.At))
 	}
-	// The client that wrote first is the holder, even if its acquire returned second.
+	// The store's order decides which client is the holder. That is the client whose write was applied
+	// first, even if a delayed reply made its acquire return second.
 	held, took := slices.Min(wrote), slices.Max(wrote)
 	if held < 0 {
 		return ""
@@ -87,12 +96,13 @@ func cause(r *executor.Result, writes []sim.Write) string {
 }
 
 // causeAfter follows the lock's record through the given writes, and returns the cause or "". The
-// first of the writes is the one with which the holder acquired the lock. The argument took is the
-// write with which the next holder acquired it.
+// first of the writes is the one with which the holder acquired the lock. The parameter "took" is
+// the write with which the next holder acquired it.
 //
-// The content of a record is not known here. So a conditional write by another client may have ended
-// the holder's lease, or may only have added a waiter to the record. After such a write, causeAfter
-// cannot be sure of the cause, and often returns "".
+// A sim.Write does not say what was written. For example, c0 holds the lock, and c1 makes a
+// conditional write to the record. That write may have ended the lease of c0, or may only have added
+// c1 to a list of waiters. After such a write, causeAfter cannot be sure of the cause, and often
+// returns "".
 func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	holder := writes[0].Client
 	key := writes[0].Key
@@ -108,8 +118,9 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 		switch {
 		case w.Client == holder && w.Kind != sim.Removal:
 			if w.Sent < writes[0].Sent && w.Kind == sim.Conditional {
-				// This write was sent before the one with which the holder acquired the lock, but was
-				// applied after it. It may be the release of an earlier grant, so give up.
+				// The holder sent w before the write with which it acquired the lock, but w was delayed. So
+				// w is no renewal of this lease. It may be the release of the holder's previous lease, but
+				// that is not certain, so give up.
 				return ""
 			}
 			// Any other write of the holder, except a removal, counts as a renewal, whatever its key,
@@ -145,8 +156,8 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			others = append(others, w)
 			found = CauseEarlyGrant
 		case len(others) == 1 && others[0] == writes[i-1]:
-			// A third client made the only other change, right before w. That change is the cause
-			// if it was a release, and if the holder had already been granted the lock.
+			// A third client made the only other change, right before w. If that change was a release, and
+			// came after the holder's grant, then it freed a lock that belonged to the holder.
 			if releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
 				found = CauseOldRelease
 			}
@@ -155,9 +166,9 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	return found
 }
 
-// overstayed returns the cause for a holder that still relied on its lease after the lease had run
-// out. The argument end is the time at which it ran out. If a fault had suspended or paused the
-// holder at that time, the cause names the fault.
+// The function overstayed returns the cause for a holder that still relied on its lease after the
+// lease had run out. The parameter "end" is the time at which it ran out. If a fault had paused the
+// holder or suspended its machine at that time, the cause names the fault.
 func overstayed(r *executor.Result, holder int, end time.Duration) string {
 	found := CauseOverstayed
 	for _, x := range r.Firings {
@@ -185,8 +196,10 @@ func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	})
 }
 
-// releasing reports whether the write w is certainly part of the release of an exclusive lease. When
-// w was sent, its client must have had such a release in progress, and no acquire of the same lock.
+// The function releasing reports whether the write w is certainly part of the release of an
+// exclusive lease. When w was sent, its client must have had such a release in progress. The client
+// must also have had no acquire of the same lock in progress, because w could belong to that
+// acquire.
 func releasing(h history.Events, w sim.Write) bool {
 	// Replay the client's events up to the time at which w was sent.
 	release := false // whether a writer's release is in progress
@@ -198,8 +211,8 @@ func releasing(h history.Events, w sim.Write) bool {
 			release = false
 			acquires = 0
 		case e.Lock != w.Key || e.At == int64(w.Sent) && e.Phase != history.Invoke:
-			// Skip other locks. Also skip a result at the very instant at which w was sent, so that
-			// its call still counts as in progress.
+			// Skip the events of other locks. Also skip the return of a call at the very instant at which
+			// w was sent. That call may have sent w, so it must still count as in progress.
 		case e.Op == history.OpRelease:
 			release = e.Phase == history.Invoke && e.Mode == history.Exclusive
 		case e.Op == history.OpAcquire && e.Phase == history.Invoke:
@@ -208,14 +221,14 @@ func releasing(h history.Events, w sim.Write) bool {
 			acquires--
 		}
 	}
-	// w.Late means that the store applied w after the call that sent w had given up or crashed. Such
-	// a write does not count.
+	// w.Late means that the call that sent w had given up or crashed by the time the store applied w.
+	// Such a write does not count as part of a release.
 	return release && acquires == 0 && !w.Late
 }
 
 // describeOverwrite returns the cause for w, a removal or an unconditional write that destroyed the
-// holder's record. The other two arguments are the client numbers of the holder and of the next
-// holder.
+// holder's record. The parameters "holder" and "second" are the client numbers of the holder and of
+// the next holder.
 func describeOverwrite(w sim.Write, holder, second int) string {
 	who := "a third client"
 	switch w.Client {
@@ -233,8 +246,9 @@ func describeOverwrite(w sim.Write, holder, second int) string {
 	return who + " wrote over the record of the holder, without a condition"
 }
 
-// lastWrite returns the index in writes of the client's last write to key that was applied in
-// [from, to], or -1 if there is none. The times are in nanoseconds.
+// lastWrite returns the index of the client's last write to the given key between the two given
+// times, or -1 if there is none. The times are inclusive and in nanoseconds, and refer to when the
+// store applied a write.
 func lastWrite(writes []sim.Write, key string, client int, from, to int64) int {
 	for i, w := range slices.Backward(writes) {
 		between := from <= int64(w.At) && int64(w.At) <= to

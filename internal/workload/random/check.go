@@ -21,9 +21,10 @@ import (
 
 // APIContract names a property: each call of the subject does what the subject's API documents.
 //
-// The subject checks this property itself, in the simulator, and reports its checks through
-// [subjects.Oracle]. For a subject that does not use the oracle, the verdict omits the property.
-// Unlike the other properties, this one cannot be checked again from a saved history.
+// A history does not show that, so the subject checks this property itself. It can do so only in the
+// simulator, where it reports the outcome of each check to a [subjects.Oracle]. For a subject that
+// does not set UsesOracle, the verdict omits the property. Unlike the other properties, this one
+// cannot be checked again from a saved history.
 const APIContract = "api-contract"
 
 // check sets the fields Verdict and Coverage of r, which is a run of the given subject.
@@ -33,9 +34,10 @@ func check(ctx context.Context, subject subjects.Subject, r *executor.Result) {
 	if r.Interrupted && r.Verdict.Verdict == verdict.OK {
 		r.Verdict.Verdict = verdict.Unknown // the part that was not run might have failed
 	}
-	// The history has the renewals of an external subject only if its adapter reports them. If the
-	// adapter reports none, the property renewal-off would pass even for a lock that renews a lease
-	// when told not to. So mark the property as unchecked.
+	// The property renewal-off says that a lease that was acquired without automatic renewal is not
+	// renewed. The history has the renewals of an external subject only if its adapter reports them.
+	// If the adapter reports none, the property would pass even for a lock that renews such a lease.
+	// So mark the property as unchecked.
 	if off, _ := r.Verdict.Property(verdict.RenewalOff); off.Verdict == verdict.OK &&
 		world.External(subject) && !reportsRenewals(r.History) {
 		r.Unchecked[verdict.RenewalOff] = "the lock reports no renewals"
@@ -74,15 +76,16 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 	r.Verdict.Verdict = verdictops.Worst(r.Verdict.Verdict, status)
 }
 
-// innermostFrame returns "in " and the name of the function in which the subject is probably stuck.
-// The argument is a dump of goroutine stacks. innermostFrame picks the first function whose package
-// path has a slash, which skips the frames of packages such as runtime, sync and time.
+// innermostFrame returns a phrase such as "in example.com/mylock.(*Lock).Acquire", which names the
+// function in which the subject is probably stuck. The parameter is a dump of goroutine stacks.
+// innermostFrame picks the first function whose package path has a slash, and so skips the frames of
+// packages such as runtime, sync and time.
 func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)
-		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Skip lines
-		// with a space, to leave out goroutine headers and file positions. A call with several
-		// arguments has a space too, so the result may be a caller of the stuck function.
+		// Look for a line such as "example.com/mylock.(*Lock).Acquire(0xc000010000)". Skip lines with a
+		// space, to leave out goroutine headers and file positions. That also skips a function whose
+		// line lists several arguments, so the result may name one of its callers instead.
 		name, _, call := strings.Cut(line, "(")
 		if call && strings.Contains(name, "/") && !strings.Contains(line, " ") {
 			return "in " + line[:strings.LastIndex(line, "(")]
@@ -91,9 +94,11 @@ func innermostFrame(stack string) string {
 	return "in an unknown function"
 }
 
-// addAPIContract adds the property APIContract to r's verdict, from the checks that the subject has
-// reported in r.Oracle. It also appends the run's features to the detail of every violation. The
-// features are the options of the subject that the run turned on.
+// addAPIContract adds the property APIContract to r's verdict. It reads the outcome of the subject's
+// own checks from r.Oracle.
+//
+// It also appends r.Scenario.Features to the detail of every violation. That list names the optional
+// features of the subject that the run turned on.
 func addAPIContract(r *executor.Result) {
 	k := r.Oracle
 	p := verdict.Property{
@@ -125,9 +130,8 @@ func addAPIContract(r *executor.Result) {
 }
 
 // lastEventOf finds the client's last event that is no later than the given time, which is in
-// nanoseconds. It returns a slice with the index of that event, or nil if there is no such event.
-// Faults and changes of the record from outside are skipped, because they are not something that
-// the client did.
+// nanoseconds. It returns a slice with the index of that event, or nil if there is no such event. It
+// skips faults and tampering, because they are not something that the client did.
 func lastEventOf(h history.Events, client int, at int64) []int {
 	for i := len(h) - 1; i >= 0; i-- {
 		ofClient := h[i].Op != history.OpTamper && h[i].Op != history.OpFault

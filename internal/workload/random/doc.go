@@ -1,6 +1,6 @@
 // Package random plays and checks random runs. In a random run, clients contend for locks, hold
 // them, access the resource that a lock protects, and release the locks or let them expire.
-// Meanwhile the executor injects the faults of the scenario's plan. The run ends with a period
+// Meanwhile the executor injects the faults of the scenario's plan. The run ends with some time
 // without faults, in which the locks must be granted again. A run takes place either in the
 // simulator, where it can be repeated exactly, or live, in real time.
 //

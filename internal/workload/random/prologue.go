@@ -25,9 +25,11 @@ import (
 )
 
 // warmUp lets c0 and c1 each acquire and release a lock of their own, so that both are started and
-// connected. It ignores executor.ErrBypassed, which says that a client did not connect through its
-// proxy. A bypass matters only if the plan has faults that need a proxy, and player.explain checks
-// for that case after the run.
+// connected.
+//
+// It ignores executor.ErrBypassed, which says that a client did not connect through its proxy. Such
+// a client does no harm unless the plan has faults that a proxy must inject. The method
+// player.explain checks for that case after the run.
 func warmUp(d *executor.Driver) error {
 	if err := d.WarmUp(0, 0, 1); !errors.Is(err, executor.ErrBypassed) {
 		return err
@@ -38,9 +40,9 @@ func warmUp(d *executor.Driver) error {
 // acquireTimeout returns how long the prologue waits for a lock that is free, or soon will be.
 func (g *generator) acquireTimeout() time.Duration { return limits.StartupTime + 2*g.scenario.TTL.D() }
 
-// playPrologue plays the prologue until the long hold begins. It then returns, while c0 and c1 play
-// the rest of the prologue on their own goroutines. Afterwards both clients go on with the random
-// workload.
+// playPrologue plays steps 1 and 2 of the prologue, which end with the grant for the long hold. It
+// then returns, while c0 and c1 play the remaining steps on their own goroutines. Afterwards both
+// clients go on with the random workload.
 //
 // The first result reports whether c0 was granted the lock for the long hold. If not, both clients
 // start the random workload at once. The second result reports whether c0 has bypassed its proxy: it
@@ -83,9 +85,9 @@ func (g *generator) playPrologue() (holds, bypassed bool) {
 // blocking acquire.
 func (g *generator) takeReleasedLock() *executor.Acquisition {
 	if g.promises.GrantsFree {
-		// The sleeps separate the try from the calls before and after it. If another call
-		// overlapped the try, even by only sharing a timestamp, the checker would excuse a refusal,
-		// and the try would test nothing.
+		// The checker does not blame a lock for refusing a try while another call is in progress,
+		// because the lock may have been taken at that moment. That is so even if the two calls only
+		// share a timestamp. So sleep before and after the try, or the try might test nothing.
 		g.Sleep(time.Millisecond)
 		try := g.Start(1, g.locks[0], subject.Options{Try: true})
 		g.Until(g.acquireTimeout(), func() bool { return try.Status().State != executor.Waiting })
@@ -112,8 +114,9 @@ func (g *generator) workAfter(client int, part func(*worker)) {
 	})
 }
 
-// holdLong is c0's part in the prologue. c0 holds g, its grant of lock 0, until the long hold is
-// over or a fault ends the lease. c0 then releases g, at once or in releaseLate.
+// holdLong is c0's part in steps 3 to 5 of the prologue. The parameter g is c0's grant of lock 0. c0
+// holds the lock for several ttls, or until a fault ends the lease. c0 then releases g, at once or
+// in releaseLate.
 func (w *worker) holdLong(g *call.Grant) {
 	p := w.scenario.Prologue
 	until := max(w.Now()+p.HoldFor.D(), p.HoldEnd())
@@ -126,34 +129,37 @@ func (w *worker) holdLong(g *call.Grant) {
 	}
 	w.release(g)
 	if kept && w.promises.RenewalOff && w.workload.Abandon > 0 {
-		// No fault has ended the lease, so there has been no takeover yet. Bring one about by
-		// abandoning a lease that is not renewed.
+		// No fault has ended the lease, so the run has not tested a takeover yet. Bring one about:
+		// acquire the lock again without renewal, and let that lease expire.
 		w.letExpire()
 	}
 }
 
-// releaseLate releases g, a lease of lock 0 that has already ended. That tests that a late release
-// does not free the lock of the next holder.
+// releaseLate waits until another client has been granted lock 0, and then releases g, c0's ended
+// lease of that lock. That tests that a late release does not free the lock of the next holder.
 //
-// releaseLate waits until another client has been granted the lock, and then releases g. "from" is
-// when the fault that cut c0 off ends. "to" is when c0 releases g even without a new holder. Both
-// are true times.
+// A fault has cut c0 off from the store, and the parameter "from" is the time at which that fault
+// ends. The parameter "to" is the time at which c0 releases g even if no other client has been
+// granted the lock. Both are true times.
 //
-// The wait also tests the loss signal. If the lock has not signaled the loss by the time of the
-// release, the checker can tell that the signal is late.
+// The wait also tests the loss signal. c0 can reach the store again while it waits, so its library
+// has time to notice the loss. If no signal has come by the release, the checker can tell that the
+// signal is late.
 func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 	// Wait for the end of the fault, and then give the client time to reconnect.
 	if w.rt.Sleep(w.ctx, max(0, from-w.Now())+w.ttl/2) != nil {
 		return
 	}
-	// Set the flag w.overdue, and wait until a new holder of the lock clears it in worker.use.
+	// Set the flag w.overdue, and wait until it is cleared. The next client that is granted lock 0
+	// clears it, in worker.use, and then holds the lock for a whole ttl.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return
 		}
 	}
 	w.release(g)
-	// If the release has wrongly freed the lock, this try succeeds, and the history shows two holders.
+	// Try the lock. If the release has wrongly freed it, the try succeeds while the other client is
+	// still holding, and the history shows two holders.
 	if next := w.acquire(0, subject.Options{Try: true}); next != nil {
 		w.hold(next, 0, w.ttl/4)
 		w.release(next)
@@ -161,7 +167,7 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 }
 
 // letExpire acquires lock 0 without automatic renewal, and holds the lock until the lease expires.
-// It then abandons the lease (see worker.abandon), so that another client has to take the lock
+// It then leaves the lock unreleased (see worker.abandon), so that another client has to take it
 // over. If the lease has not expired after two ttls, letExpire releases it.
 func (w *worker) letExpire() {
 	g := w.insist(subject.Options{NoRenewal: true, WaitLimit: w.acquireTimeout()})

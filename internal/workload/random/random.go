@@ -36,9 +36,10 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		// s.Seeded, below, compares s with the scenario that the seed gives. That scenario has a
-		// variant, so use r.Scenario, which has the variant that this run has drawn. Do not do so for
-		// a live run, which may have delayed the faults in r.Scenario.
+		// s.Seeded, below, reports whether drawing a scenario from the seed gives exactly s. A drawn
+		// scenario includes a variant, which the caller's s may lack. So use r.Scenario, to which the
+		// run has added the variant. For a live run keep s, because the run may have postponed the
+		// faults in r.Scenario, which then differs from what the seed gives.
 		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
@@ -52,9 +53,9 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 // Requests. A simulated run does not log requests by default, because that is slow. So Explain
 // simulates r's scenario again with logging.
 //
-// Explain returns r itself if r has no violation, or if the run cannot be repeated exactly. That is
-// so for a run that was live, got stuck or was interrupted. Explain also returns r if the second
-// simulation fails or has a different trace hash.
+// Explain returns r itself if r has no violation. It also does so if the run was live, got stuck or
+// was interrupted, because such a run cannot be repeated exactly. Finally, it returns r if the
+// second simulation fails or has a different trace hash.
 func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) *executor.Result {
 	repeatable := scenario.Simulated(r.Scenario.Backend) && r.Stuck == "" && !r.Interrupted
 	if !repeatable || r.Violated() == nil {
@@ -95,8 +96,8 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		return nil, err
 	}
 	began := time.Now()
-	// Draw the scenario's variant, which says how the simulated store and network behave. Then
-	// apply the scenario's features, which are the options of the subject that this run turns on.
+	// Draw the scenario's variant, which says how the simulated store and network behave. Then turn on
+	// the optional features of the subject that s.Features names.
 	s = s.WithVariant(subject)
 	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
 	p := &player{generator: generator{
@@ -153,7 +154,7 @@ type player struct {
 
 // play is the function that the executor calls to direct the run. It plays the prologue, if the
 // scenario has one. It then starts the clients' random turns, injects the faults, waits for the
-// final period without faults to end, and records the result.
+// final time without faults to end, and records the result.
 func (p *player) play(d *executor.Driver) error {
 	p.Driver = d
 	s := p.scenario
@@ -167,8 +168,9 @@ func (p *player) play(d *executor.Driver) error {
 		p.missed = !holds
 		p.bypassed = bypassed
 		started = 2
-		// If the long hold begins late, for example because the clients were slow to start, all
-		// faults are delayed by as much. The scenario in the result has the delayed times.
+		// The plan times its faults on the assumption that c0's long hold begins at HoldAt. If the hold
+		// begins later, for example because the clients were slow to start, postpone all faults by as
+		// much. The scenario in the result has the postponed times.
 		delay = max(0, d.Now().Round(time.Millisecond)-s.Prologue.HoldAt.D())
 		s = s.DelayPrologue(delay)
 	}
@@ -176,7 +178,7 @@ func (p *player) play(d *executor.Driver) error {
 		d.Always(client, p.work)
 	}
 	healed := d.PlayPlan(delay)
-	// Let the clients go on for the final period without faults. The condition is never true, so
+	// Let the clients go on for the final time without faults. The condition is never true, so
 	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
 	// stalls.
 	d.Await(healed+s.Length()-s.HealAt()-d.Now(), func() bool { return false })
@@ -193,15 +195,17 @@ func (p *player) explain(r *executor.Result) {
 		override(r, verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
-	// A lock that bypasses its proxies escapes only the faults that a proxy injects. So a bypass is
-	// reported only if the plan has such a fault.
+	// A lock that connects to the server without its proxies is out of reach of the faults that a
+	// proxy injects. Other faults, such as a crash, still work. So report a bypass only if the plan
+	// has a fault that needs a proxy.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
 		group := faulttable.Describe(f.Effect).Group
 		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide
 	})
 	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
-		// There are two signs of a bypass. Either c0 got its long hold without using its proxy, or
-		// there were grants although no client ever used its proxy.
+		// There are two signs of a bypass. Either c0 released the lock and acquired it again in the
+		// prologue without using its proxy (p.bypassed), or there were grants although no client ever
+		// used its proxy.
 		r.Bypassed = r.Coverage.Grants > 0 && (p.bypassed || slices.Max(sent) == 0)
 	}
 	r.Cause = cause(r, p.facts.Writes)

@@ -25,19 +25,21 @@ import (
 )
 
 // maxFixedLease is the longest time that a control run waits for a takeover. A library may ignore
-// the ttl and give its leases a default length. Such defaults are a minute or less, so this wait
-// outlasts them. "Fixed" refers to that length here, and says nothing about renewal.
+// the ttl and give all its leases a default length. Such defaults are a minute or less, so this wait
+// outlasts them. Unlike in the glossary, "fixed" in this name means of constant length, whether or
+// not the lease is renewed.
 const maxFixedLease = 70 * time.Second
 
 // CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
 // the adapter or the settings, and not by the lock. Otherwise it returns nil. If a symptom could
 // come from either the set-up or the lock, CheckSetup makes control runs to find out which. The
-// argument "backends" must contain the scenario's backend, as for [Run].
+// parameter "backends" must contain the scenario's backend, as for [Run].
 //
-// The argument "properties" is used only to find violated safety properties. These are normally not
-// blamed on the set-up, so that a set-up error does not hide two concurrent holders. If r is one
-// run of a campaign, pass the properties of the whole campaign, because another run may have such a
-// violation. Otherwise pass those of r. All other verdicts are read from r.Verdict.
+// A set-up error is reported in place of the verdict, so it could hide a serious bug, such as two
+// concurrent holders. CheckSetup therefore normally returns nil if a safety property is violated. It
+// looks for such violations in the parameter "properties", and reads everything else from r. For a
+// single run, pass r.Verdict.Properties. If r is one run of a campaign, pass the properties of the
+// whole campaign, because another of its runs may have such a violation.
 func CheckSetup(
 	ctx context.Context, subject subjects.Subject, r *executor.Result,
 	properties []verdict.Property, backends []backend.Kind,
@@ -62,9 +64,10 @@ func CheckSetup(
 	c := controlRunner{subject, s, backends}
 	switch lease := r.Params.Promises.ShortestLease; {
 	case lease > s.TTL.D() && lease < history.Forever && slices.Equal(unsafe, []string{verdict.LockLinearizability}):
-		// This is the one safety violation that is blamed on the set-up. The lock promises a longer
-		// lease than the ttl, and the checker trusts that promise. But the real lease lasts only for
-		// the ttl, so even a correct takeover seems to come too early.
+		// This is the one safety violation that is blamed on the set-up. For example, the ttl is 2s, but
+		// the adapter promises that every lease lasts at least 10s. c0 crashes, and c1 rightly takes
+		// over after 2s. The checker trusts the promise, and so finds that c1 was granted a lock that c0
+		// still had.
 		return fmt.Errorf("%w: the lock promises a shortest_lease of %s, but the ttl is %s; "+
 			"derive the promise from the settings, or raise the ttl",
 			executor.ErrSetup, lease, s.TTL)
@@ -80,22 +83,25 @@ func CheckSetup(
 			return err
 		}
 	}
-	// A lock that seems stuck may only ignore the ttl. If its real lease is longer, every takeover
-	// comes late.
+	// If the lock seems stuck, the reason may be that the library ignores the ttl and uses a longer
+	// lease. Every takeover then comes later than the checker expects.
 	if r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInPrologue(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}
 	}
-	// A lock that seems never to renew may only have an adapter that does not report renewals.
+	// If the lock seems never to renew, the reason may be that its adapter does not report the
+	// renewals.
 	if status(verdict.RenewalInterval) == verdict.Violation && !reportsRenewals(r.History) {
 		return c.unreportedRenewals(ctx)
 	}
 	return nil
 }
 
-// noTakeoverInPrologue reports whether a fault cut c0 off during its long hold in the prologue (see
-// prologue.go), and yet no other client was granted the lock before the planned end of that hold.
+// noTakeoverInPrologue reports whether the prologue has failed to bring about a takeover. In the
+// prologue, c0 holds the lock for several ttls, and a fault then cuts c0 off from the store. The
+// result is true if the run has such a fault, and yet no other client was granted the lock before
+// the planned end of c0's hold.
 func noTakeoverInPrologue(r *executor.Result) bool {
 	s := r.Scenario
 	if len(s.Plan) == 0 || s.Plan[0].Start >= s.Prologue.End() {
@@ -134,22 +140,22 @@ type controlRunner struct {
 }
 
 // fixedLease returns a set-up error if the subject's lease has the same length whatever the ttl.
-// Whether the lease is renewed does not matter here. The argument "bound" is the longest time that
-// a takeover may need without violating the property "progress".
+// Whether the lease is renewed does not matter here. The parameter "bound" is the longest time that
+// a takeover may need before the checker considers the lock stuck.
 //
-// fixedLease measures a takeover with the scenario's ttl. If the takeover is within the bound,
-// fixedLease returns nil. Otherwise it measures again with twice the ttl. A takeover that is about
-// as slow as before shows that the library ignores the ttl. If the time grows with the ttl, or no
-// takeover happens at all, the lock is to blame, and fixedLease returns nil.
+// fixedLease measures a takeover with the scenario's ttl, and returns nil if it is within that
+// bound. Otherwise it measures again with twice the ttl. A takeover that is about as slow as before
+// shows that the library ignores the ttl. If the time grows with the ttl, or no takeover happens at
+// all, the lock is to blame, and fixedLease returns nil.
 func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) error {
 	ttl := c.scenario.TTL
 	first, err := c.run(ctx, ttl, 0, maxFixedLease)
 	if err != nil || first.takeover <= bound {
 		return err
 	}
-	// If the lease ignores the ttl, the second takeover needs as long as the first. Otherwise it
-	// needs twice as long. Waiting one and a half times as long tells the two cases apart: in the
-	// latter, the wait ends without a takeover, and second.takeover is 0.
+	// If the library ignores the ttl, the second takeover needs as long as the first. If it uses the
+	// ttl, the second takeover needs twice as long. So wait one and a half times as long. A library
+	// that uses the ttl then shows no takeover, and second.takeover is 0.
 	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
 	if err != nil || second.takeover <= bound {
 		return err

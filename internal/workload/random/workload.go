@@ -1,8 +1,11 @@
 package random
 
-// This file is the random workload: what each client does during a run. Read it from
-// generator.work, which starts a client's workers, through worker.loop to worker.turn. The
-// probabilities and time limits come from scenario.Workload.
+// This file is the random workload: what each client does during a run. Begin reading at
+// generator.work, which starts a client's goroutines, and go on with worker.loop and worker.turn.
+// The probabilities and time limits come from scenario.Workload.
+//
+// A Locker (subject.Locker) is one client's instance of the lock library. A stream is a named source
+// of random numbers; see the package comment.
 
 import (
 	"context"
@@ -33,9 +36,10 @@ type generator struct {
 	external bool
 	// locks are the names of the locks. Methods refer to a lock by its index in this slice.
 	locks []string
-	// The flag "overdue" makes a late release in the prologue arrive while another client holds the
-	// lock. c0 sets the flag when it is ready to release a lease that has already ended (see
-	// releaseLate). The next holder of lock 0 clears the flag (see worker.use).
+	// The flag "overdue" serves the last step of the prologue, in which c0 releases an ended lease
+	// while another client holds the lock. c0 sets the flag when it is ready to release (see
+	// releaseLate). The next client that is granted lock 0 clears the flag (see worker.use), which
+	// tells c0 to go ahead.
 	overdue atomic.Bool
 }
 
@@ -87,9 +91,9 @@ func (w *worker) do(s call.Invocation) *call.Grant {
 	return g
 }
 
-// duration draws a positive duration from the named stream. To favor short durations, it first
-// draws an upper bound. The bound is 1/9 of the given limit in a quarter of the draws, 2/9 in
-// another quarter, and 8/9 in the remaining half.
+// duration draws a positive duration from the named stream of random numbers. To favor short
+// durations, it first draws an upper bound. The bound is 1/9 of the given limit in a quarter of the
+// draws, 2/9 in another quarter, and 8/9 in the remaining half.
 func (w *worker) duration(stream string, limit time.Duration) time.Duration {
 	scale := []uint64{1, 2, 8, 8}[w.client.Choose(stream+"/scale", 4)]
 	return time.Duration(1 + w.client.Choose(stream, uint64(limit)/9*scale+1))
@@ -119,8 +123,9 @@ func (w *worker) loop() {
 		case scenario.Solitary:
 			turn = w.solitaryTurn
 		case scenario.Impatient, scenario.ShortLived, scenario.CrashLooping, scenario.Busy:
-			// These behaviors take hasty turns, which are very short. A whole run of such turns would
-			// take too long to simulate, so they begin only shortly before the faults end.
+			// These behaviors take very short turns (see hastyTurn). A whole run of such turns would take
+			// too long to simulate. So the client takes ordinary turns until HasteAt, which is shortly
+			// before the run's faults end.
 			if w.Now() >= w.scenario.HasteAt() {
 				think = w.pace() / 2
 				turn = w.hastyTurn
@@ -145,9 +150,13 @@ func (w *worker) solitaryTurn() {
 	}
 }
 
-// pace returns the time scale of hastyTurn: about one round trip of the client that is farthest from
-// the store. At this pace, hasty clients often change the lock's record between the distant client's
-// read and its write. That tests whether a distant holder can still keep its lease.
+// pace returns the time scale of hastyTurn, which is about one round trip of the client with the
+// slowest connection to the store.
+//
+// That pace tests whether the slow client can keep a lease while others change the lock's record.
+// For example, c0 holds the lock, and renews by reading the record and writing it back if it is
+// unchanged. If c1 joins or leaves the record's list of waiters once in each of c0's round trips,
+// then c0's write fails again and again.
 func (w *worker) pace() time.Duration {
 	// The pace is at least a fiftieth of a ttl, because faster turns would take too long to simulate.
 	const shortest = 50
@@ -156,8 +165,8 @@ func (w *worker) pace() time.Duration {
 
 // hastyTurn is a very short turn, in which the client holds the lock only for a moment. The
 // behaviors that take such turns differ in how they wait: Impatient and ShortLived clients give up
-// soon, a CrashLooping client crashes soon, and a Busy client waits as in an ordinary turn. A
-// ShortLived client also replaces its Locker after each turn.
+// soon, a CrashLooping client crashes soon, and a Busy client waits as in an ordinary turn. After
+// each turn, a ShortLived client also closes its instance of the library and opens a new one.
 func (w *worker) hastyTurn() {
 	i := w.anyLock()
 	step := w.duration("hasty", w.pace())
@@ -181,7 +190,8 @@ func (w *worker) hastyTurn() {
 }
 
 // turn is an ordinary turn: the worker acquires a lock with random options, uses it, and ends the
-// grant. Now and then the worker instead closes the client's Locker and opens a new one.
+// grant. Now and then the worker instead closes the client's instance of the library, and opens a
+// new one.
 func (w *worker) turn() {
 	if w.chance("close", w.workload.Close) {
 		w.close()
@@ -219,8 +229,9 @@ func (w *worker) use(g *call.Grant, i int, o subject.Options) {
 		hold += w.workload.HoldMax.D()
 	}
 	if i == 0 && w.overdue.Swap(false) {
-		// c0 has been waiting for a new holder, and will now release its own ended lease (see
-		// releaseLate). Hold the lock for long enough that the release arrives during this hold.
+		// In the prologue, c0 has been waiting for another client to get the lock. Now that the flag is
+		// cleared, c0 will release its own ended lease (see releaseLate). Hold the lock for long enough
+		// that c0's release arrives during this hold.
 		hold = w.ttl
 	} else if !o.NoRenewal && w.chance("die", w.workload.Die) {
 		w.holdAndCrash(g, i)
@@ -262,9 +273,10 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 		s.WaitLimit = 0
 	case s.WaitLimit == 0 && !s.Try && w.chance("give-up", w.workload.GiveUp):
 		s.GiveUpAfter = w.duration("patience", 2*w.ttl)
-		// A lock that promises Withdraws must undo the write of a canceled acquire. A cancellation
-		// after a random time rarely comes just while that write is on its way to the store. So
-		// half of the cancellations are timed to come during the write.
+		// A lock with the promise Withdraws must undo the write of a canceled acquire, even if that
+		// write is still on its way to the store. A cancellation after a random time rarely comes at
+		// just that moment. So for such a lock, half of the cancellations come as soon as the acquire
+		// sends its write.
 		s.GiveUpAtWrite = w.promises.Withdraws > 0 && w.coin("give-up/at-write")
 	}
 	return w.do(s)
@@ -272,15 +284,16 @@ func (w *worker) acquire(i int, o subject.Options) *call.Grant {
 
 // release releases g.
 func (w *worker) release(g *call.Grant) {
-	// If the subject is a program, query it about its lease first. The query blocks while the
-	// program is paused. Without the query, the history could show that a release began during a
-	// pause, when the program cannot make a call.
+	// If the subject is a program, a fault may have paused its process while this goroutine runs on.
+	// The history would then show a release that began during the pause, when the program cannot make
+	// a call. So first query the program about its lease, which blocks until the pause is over.
 	_ = g.Refresh(w.ctx)
 	w.do(call.Invocation{Op: history.OpRelease, Grant: g})
 }
 
-// close closes the client's Locker and opens a new one. If the subject asks for its process to exit
-// after a close (Role.ExitAfterClose), the client stays down for a random time in between.
+// close closes the client's Locker, which is its instance of the library, and opens a new one. If
+// the subject asks for its process to exit after a close (Role.ExitAfterClose), the client stays
+// down for a random time in between.
 func (w *worker) close() {
 	s := call.Invocation{Op: history.OpClose}
 	if w.client.Role().ExitAfterClose {
@@ -303,14 +316,14 @@ func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	}
 }
 
-// abandon gives up the grant g, so that another client has to take the lock over. The lease of g
-// must have ended (see worker.ended).
+// abandon stops using the grant g without releasing it in time, so that another client has to take
+// the lock over. The holder must already know that the lease has ended (see worker.ended).
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
 	} else if w.rt.Sleep(w.ctx, w.ttl) == nil {
-		// An external subject does release the lease, one ttl late. Without a release, its library
-		// might keep a local mutex locked, or a thread running, forever.
+		// For an external subject, release the lease after all, but one ttl late. Without a release, the
+		// library might keep a local mutex locked, or a thread running, forever.
 		w.release(g)
 	}
 }
@@ -323,9 +336,9 @@ func (w *worker) ended(g *call.Grant) bool {
 		until, bounded := l.ValidUntil()
 		return bounded && w.rt.Now() >= until
 	}
-	// A program has a clock of its own, which a fault may have stopped since the program's last
-	// response. The lease may then still be valid by that clock. So query the program before treating
-	// its lease as expired.
+	// The function "expired" uses the deadline that a program gave in its last response. But a program
+	// has a clock of its own, and a fault may have stopped that clock since. The program then still
+	// considers the lease valid. So ask it again before treating the lease as expired.
 	if _, remote := l.(subjects.Remote); remote && l.Lost().Err() == nil && expired() {
 		_ = g.Refresh(context.Background())
 	}
@@ -341,9 +354,10 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	every := w.workload.EffectEvery.D()
 	now := w.rt.Now
 	if _, remote := g.Lease().(subjects.Remote); remote {
-		// The client's usual clock runs on while a fault suspends the machine, so the hold could be
-		// over when the machine wakes up. The monotonic clock stands still instead. The hold then goes
-		// on, and shows whether the program notices that its lease has run out.
+		// For a program, time the hold with a clock that stands still while a fault suspends the
+		// client's machine. The clock w.rt.Now keeps running then, so the hold could be over as soon as
+		// the machine wakes up. With the clock that stood still, the hold goes on. That shows whether
+		// the program notices that its lease ran out while the machine was suspended.
 		now = w.client.Env().Monotonic
 	}
 	until := now() + d
@@ -367,7 +381,7 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 // counter. Every holder reads the counter, and a writer then writes it.
 func (w *worker) useResource(g *call.Grant) {
 	w.mayAsk(g)
-	// Also change the data that is stored with the lock.
+	// Some locks can store data in their record. Change that data too.
 	w.do(call.Invocation{Op: history.OpStore, Grant: g})
 	if _, err := w.thread.Do(w.ctx, call.Invocation{Op: history.OpRead, Grant: g}); err != nil || g.Shared() {
 		return
@@ -407,9 +421,9 @@ func (w *worker) holdAnother(held int) {
 // holdAndCrash holds lock i under the grant g for a random part of a ttl, and then crashes the
 // client. The client restarts later. If the lease ends during the hold, the client does not crash.
 //
-// The time that a takeover needs is measured from the crash, and depends on how long ago the lease
-// was renewed. The length of the hold is therefore uniformly distributed, so that the crash can
-// fall anywhere between two renewals.
+// The crash should be able to fall anywhere between two renewals, because a crash right after a
+// renewal leaves the lock taken for longer than a crash right before one. So the length of the hold
+// is drawn uniformly, and not with the method "duration", which favors short times.
 func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	w.hold(g, i, time.Duration(w.client.Choose("die/after", uint64(w.ttl))))
 	switch {
@@ -418,8 +432,9 @@ func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	case w.promises.EndIsFinal:
 		w.abandon(g)
 	default:
-		// Without the promise EndIsFinal, the lock may still be renewing the lease. If the lease
-		// were abandoned and became valid again, nobody would ever release it.
+		// The lock does not promise that an ended lease stays ended (EndIsFinal). So its library may
+		// still be trying to renew the lease, and may succeed. If the worker abandoned the lease, it
+		// could then be renewed forever, and nobody would release it.
 		w.release(g)
 	}
 }
