@@ -17,9 +17,11 @@ import (
 // A batch is a set of locks that one client, the holder, holds and another client, the waiter,
 // waits for.
 //
-// The effect of a fault depends on how long ago the lease was renewed. So the holder acquires the
-// locks one after another, spread over one renewal interval. A single fault then hits each lock at
-// a different point between two renewals, and gives as many samples as there are locks.
+// The effect of a fault depends on how long ago the lease was renewed. For example, a lease that
+// was just renewed outlasts a longer outage than one whose renewal is due. So the holder acquires
+// the locks one after another, spread over one renewal interval. If the library times each lock's
+// renewals from its grant, a single fault then hits each lock at a different point between two
+// renewals. The fault gives one sample for each lock.
 type batch struct {
 	*session
 	// holder is the number of the client that holds the locks.
@@ -33,18 +35,18 @@ type batch struct {
 	// awaited[i] is the waiter's acquisition of locks[i]. It is nil if the holder was never granted
 	// that lock.
 	awaited []*executor.Acquisition
-	// harmed says that a fault may have cost the holder its locks. The method batch.end then
-	// replaces the holder with a new client, because a library need not recover after the server
-	// has dropped its client.
+	// The field "harmed" is set if a fault may have cost the holder its locks. The method batch.end
+	// then replaces the holder with a new client. That protects the next batch: if the server has
+	// dropped the holder's session, for example, the library may never work again in that client.
 	harmed bool
 	// restart starts the holder again after a crash. It is nil unless the holder has crashed.
 	restart func() error
 }
 
 // newBatch makes the holder acquire n new locks, and makes the waiter ask for each of them. The
-// arguments holder and waiter are numbers of clients. newBatch returns when the holder has all the
-// locks and the waiter's acquires have been started. The caller must call the batch's end method,
-// even after an error.
+// parameters "holder" and "waiter" are the indexes of the two clients, and "limit" is how long to
+// wait for one call. newBatch returns when the holder has all the locks and the waiter's acquires
+// have been started. The caller must call the batch's end method, even after an error.
 func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, error) {
 	b := &batch{
 		session: s,
@@ -62,8 +64,9 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 		b.held[i] = s.Acquire(holder, b.locks[i])
 		if b.held[i].Wait(limit) {
 			// The waiter asks after a random delay, so that its polls are not synchronized with the
-			// holder's renewals. The delay ends within the renewal interval, because newBatch waits
-			// for it and should not take longer than that interval.
+			// holder's renewals. The delay is at most one poll interval. It is also at most the length of
+			// the slots after slot i, so that it does not make the whole batch take longer than one
+			// renewal interval to set up.
 			s.Sleep(s.Random(min(s.PollEvery, time.Duration(n-1-i)*slot)))
 			b.awaited[i] = s.Acquire(waiter, b.locks[i])
 		}
@@ -81,8 +84,10 @@ func (b *batch) settle() { b.Sleep(b.RenewEvery + b.PollEvery) }
 // taken reports whether the waiter has been granted any of the locks.
 func (b *batch) taken() bool { return slices.ContainsFunc(b.awaited, (*executor.Acquisition).Granted) }
 
-// keeps reports whether the holder still has lock i: the waiter has not been granted the lock, and
-// the holder believes that its lease is valid.
+// The method "keeps" reports whether the holder still has lock i: the waiter has not been granted
+// the lock, and the holder believes that its lease is valid. Acquisition.Valid only looks at what
+// is already known about the lease, which may be out of date. So before it reports the lock as
+// lost, batch.keeps calls Acquisition.Check, which makes the holder ask its library.
 func (b *batch) keeps(i int) bool {
 	return !b.awaited[i].Granted() && (b.held[i].Valid() || b.held[i].Check(b.limit))
 }
@@ -100,18 +105,19 @@ func (b *batch) keepsAll() bool {
 	return !lost.Load() && !b.taken()
 }
 
-// end cancels or releases the waiter's acquisitions. It replaces the holder if that client has
-// crashed or was harmed, and otherwise releases the holder's locks. It then checks the history of
-// the locks for mutual exclusion, and records the outcome in t. It returns the number of overlaps,
-// which are times when both clients held a lock.
+// The method "end" cleans up after the batch. It cancels or releases the waiter's acquisitions. If
+// the holder has crashed or b.harmed is set, it replaces the holder with a new client. Otherwise it
+// releases the holder's locks. It then checks the history of the locks for mutual exclusion, and
+// records the outcome in t. It returns the number of overlaps, which are times when both clients
+// held a lock.
 func (b *batch) end(t *tally) (overlaps int, err error) {
 	b.each(len(b.locks), func(i int) {
 		if b.awaited[i] == nil {
 			return
 		}
 		if b.awaited[i].Granted() {
-			// Ask the old holder while the waiter has the lock. If the old holder still claims the
-			// lock, the history shows an overlap.
+			// The waiter has the lock now. Ask the holder whether it still has the lock too. If the
+			// holder says yes, the history shows an overlap.
 			b.held[i].Check(b.limit)
 		}
 		_ = b.awaited[i].Release(b.limit)
@@ -127,15 +133,18 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	return t.check(b.session, b.locks...), err
 }
 
-// onRequest lists the kinds of outage that cannot begin at a chosen request, because they take no
-// fault.Trigger. It maps each kind to a substitute, which is a fault that has the same effect on one
-// chosen request. For example, Hold delays all requests, and DelayRequest delays one.
+// onRequest helps to begin an outage at a chosen request. Its keys are the faults that cause an
+// outage but cannot be told to wait for a request. Each value is a substitute: a fault that can
+// wait for a request, and that does the same to that one request. For example, fault.Hold delays
+// all of a client's requests from the moment it is injected, and fault.DelayRequest delays only the
+// chosen one.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
-// beginAtRequest starts an outage of the holder at the request that the trigger picks. A holder
-// that has all its locks sends only renewals, so the caller can time the outage relative to a
-// renewal. If the trigger is not supported, or does not fire within a ttl, the outage begins
-// without it.
+// beginAtRequest starts an outage of the holder at one of the holder's requests. The parameter
+// "outage" is the kind of fault, and the parameter "at" picks the request. A holder that has all
+// its locks sends nothing but renewals. So a trigger such as "before the next request" starts the
+// outage just before a renewal. If the trigger is not supported, or does not fire within a ttl, the
+// outage begins without waiting for a request.
 //
 // beginAtRequest returns once the outage has begun. It returns a function that ends the outage, and
 // the time at which the outage began.
@@ -144,18 +153,20 @@ func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func(
 	var plainErr error
 	// "plain" is the outage without a trigger, which begins as soon as it is injected.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
-	// "targeted" waits for the chosen request. It is the outage itself, or the outage's substitute in
-	// onRequest. A substitute hits only the chosen request, so "plain" must hit the later ones.
+	// The fault "targeted" waits for the chosen request. It is the outage itself if that kind of
+	// fault can wait for a request, and otherwise the substitute from onRequest.
 	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
 	if targeted.Effect != outage {
-		// A fault.Moment is a point in the life of a request, such as "sent". A substitute has a fixed
-		// moment, so its trigger must not name one.
+		// A trigger's Moment says at which point of the request the fault acts, such as just before the
+		// request is sent. A substitute always acts at the same point, and it is an error to give it a
+		// Moment.
 		targeted.Moment = ""
 	}
 	endPlain := func() error { return nil }
 	endTargeted, err := b.Inject(targeted, func() {
-		// If only the substitute has fired, start the real outage in this callback. If the outage
-		// began any later, the holder's retry of the request could get through.
+		// A substitute hits only the chosen request, so inject "plain" to hit all later requests. Do
+		// that here in the callback, because the holder may retry the request at once, and the retry
+		// must not get through.
 		if targeted.Effect != outage {
 			endPlain, plainErr = b.inject(plain, nil)
 		}
@@ -174,23 +185,24 @@ func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func(
 			_ = endPlain()
 		}
 	}
-	// The trigger is not supported, or the chosen request did not come within a ttl. Start the
-	// outage now instead.
+	// The trigger is not supported, the chosen request did not come within a ttl, or the callback
+	// could not inject "plain". Start the outage now, without a trigger.
 	end, err = b.inject(plain, nil)
 	return end, b.Now(), err
 }
 
 // leaseSpan returns how long it takes at most for a lease that is not renewed to end, and for a
-// polling waiter to notice.
+// polling waiter to notice. It allows two poll intervals, because the waiter may need one poll to
+// see the last renewal, and another to see that the lease has ended.
 func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 
 // maxRounding is the longest that a lease without renewals is expected to last, in multiples of the
 // ttl. A lease can outlast its ttl because some libraries round the ttl up.
 const maxRounding = 4
 
-// The method "renews" reports whether the lock renews its leases. It leaves a holder undisturbed for
-// longer than one ttl, and sees whether a waiter gets the lock. If their holds overlap, it normally
-// records the overlap in t.
+// The method "renews" reports whether the lock renews its leases. It leaves a holder undisturbed
+// for longer than one ttl, and sees whether a waiter gets the lock. If the two clients' holds
+// overlap, the overlap is recorded in t, unless the holder could not know that its lease had ended.
 func (s *session) renews(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
@@ -198,7 +210,9 @@ func (s *session) renews(t *tally) (bool, error) {
 		return false, err
 	}
 	granted := b.held[0].Times().Granted
-	// silent reports whether the holder has sent no request since just after its grant.
+	// The function "silent" reports whether the holder has sent no request since its grant. It
+	// ignores the first quarter of a poll interval, so that a request that still belongs to the
+	// acquire is not taken for a renewal.
 	silent := func() bool { return len(s.Requests(holder, granted+s.PollEvery/4)) == 0 }
 	s.Until(s.leaseSpan(), b.taken)
 	// A holder that keeps the lock without sending anything may just have a lease that was rounded
@@ -206,9 +220,9 @@ func (s *session) renews(t *tally) (bool, error) {
 	for s.Err() == nil && !b.taken() && silent() && s.Now()-granted < maxRounding*s.TTL {
 		s.Until(s.PollEvery, b.taken)
 	}
-	// A holder that neither renews nor has a deadline cannot know that its lease has ended. So it
-	// still claims the lock when the waiter is granted it. This overlap is no bug, provided that the
-	// lease lasted for nearly the whole ttl.
+	// Some locks neither renew a lease nor tell the holder a deadline. Such a holder cannot know that
+	// its lease has ended, so it still says that it has the lock when the waiter is granted it. This
+	// overlap is no bug, provided that the lease lasted for nearly the whole ttl.
 	if b.taken() && silent() && !b.held[0].HasDeadline() &&
 		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
 		// Record the overlap in a tally that is thrown away.

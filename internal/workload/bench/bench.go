@@ -26,8 +26,9 @@ import (
 // failover takes about one ttl. Two seconds is the shortest lease that etcd grants.
 const DefaultTTL = 2 * time.Second
 
-// DefaultSamples is the default number of samples in a cell. It is enough for a 99th percentile,
-// which [result.Distribution] reports only from 368 samples on.
+// DefaultSamples is the default number of samples in a cell. It is enough for a 99th percentile. A
+// [result.Distribution] reports a percentile only if it can give it a confidence interval, and for
+// the 99th that takes 368 samples.
 const DefaultSamples = 400
 
 // A Target is the lock to measure, with its backend and its lease settings.
@@ -73,8 +74,9 @@ func (t Target) Validate() error {
 	return nil
 }
 
-// name returns the name by which a result refers to the lock. For a subject that runs as separate
-// processes, the name is Subject.Summary, which is how the program describes itself.
+// The method "name" returns the name by which a result refers to the lock. For a program or an
+// application, that is Subject.Summary, the subject's own description, if there is one. Otherwise
+// it is Subject.Name.
 func (t Target) name() string {
 	if t.scenario(1).ImpliesProcesses() || t.Subject.Application != nil {
 		return cmp.Or(t.Subject.Summary, t.Subject.Name)
@@ -105,8 +107,8 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 	return b
 }
 
-// run starts n clients of the target, and calls play to drive them. skewed lists the clients into
-// which play may inject a clock offset.
+// The method "run" starts n clients of the target t, and calls the function "play" to drive them.
+// The parameter "skewed" lists the clients whose wall clocks that function may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
 	return b.lab.Run(ctx, executor.RunSpec{
@@ -172,14 +174,15 @@ type session struct {
 	target Target
 	// clients is the number of clients.
 	clients int
-	// blind reports that a holder cannot know when its lease ends, because the lease is not renewed
-	// and has no deadline. The field is set in session.renews. If it is set, benchmark.run adds a
-	// note to the result.
+	// The field "blind" is true if a holder cannot know when its lease ends, because the lease is not
+	// renewed and has no deadline. The method session.renews finds that out, and benchmark.run then
+	// adds a note to the result.
 	blind bool
 }
 
-// timing starts a stopwatch, and returns the function that stops it. Stopping adds to t the elapsed
-// time and the part of that time in which the host stalled; see tally.overloaded.
+// The method "timing" starts a stopwatch, and returns the function that stops it. That function
+// adds two times to t: the time that has elapsed, and the part of it in which the host stalled.
+// From these, tally.overloaded decides whether the host was too busy for the samples to be trusted.
 func (s *session) timing(t *tally) (end func()) {
 	began := s.Now()
 	return func() {
@@ -215,8 +218,8 @@ func (s *session) cycle(client int, lock string, limit time.Duration) (executor.
 }
 
 // cycleTime returns the median time that it takes to acquire and release a new lock. It measures n
-// such cycles, alternating between clients 0 and 1. It rounds the median up to a microsecond if it
-// is less, because callers divide by it.
+// such cycles, alternating between clients 0 and 1. The time returned is at least a microsecond,
+// because callers divide by it.
 func (s *session) cycleTime(n int) (time.Duration, error) {
 	var took []time.Duration
 	for i := range n {
@@ -229,7 +232,7 @@ func (s *session) cycleTime(n int) (time.Duration, error) {
 	return max(time.Microsecond, time.Duration(result.Median(took))), nil
 }
 
-// each calls f(0) to f(n-1) concurrently, and waits until all calls have returned.
+// The method "each" calls f(0) to f(n-1) concurrently, and waits until all calls have returned.
 func (s *session) each(n int, f func(i int)) {
 	joins := make([]func(), n)
 	for i := range joins {

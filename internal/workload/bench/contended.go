@@ -1,7 +1,13 @@
 package bench
 
-// This file has the two cases of the benchmark Acquire in which clients compete for a lock: HandOff
-// and Burst.
+// This file measures the two situations, or cases, of the benchmark Acquire in which clients
+// compete for a lock. In the case HandOff, clients pass a lock around. In the case Burst, they all
+// ask for a free lock at once.
+//
+// The methods here belong to the type acquirer (acquire.go). Its field idleCycle is the time of one
+// acquire and release without faults, currentCycle is that time under the current background
+// faults, and "limit" is how long to wait for one call. A parameter of the type window (tally.go)
+// says when to stop taking samples.
 
 import (
 	"slices"
@@ -17,10 +23,10 @@ const maxQueues = 8
 
 // handOffs measures the case HandOff with n clients. It adds samples to t until w says to stop.
 func (a *acquirer) handOffs(n int, w window, t *tally) {
-	// Limit the number of locks, so that the waiters' polls do not overload the server. In each
-	// a.PollEvery, the n clients poll each lock about n times. Assume that a poll takes half of
-	// a.idleCycle, the time of an acquire and release. With a.PollEvery/(n*a.idleCycle) locks, the
-	// polls then keep the server busy for half of the time.
+	// Limit the number of locks, so that the waiters' polls keep the server busy for at most about
+	// half of the time. One lock gets about n polls in each a.PollEvery. Assume that a poll takes
+	// half of a.idleCycle, so that the polls of one lock take n*a.idleCycle/2. Then
+	// a.PollEvery/(n*a.idleCycle) locks fill half of a.PollEvery.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
 	a.each(queues, func(int) {
 		lock := a.NewLock()
@@ -40,8 +46,9 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	}
 	defer a.each(n, func(i int) { _ = queue[i].Release(a.limit) })
 
-	// The function "next" waits for a grant to any client other than "not", which is the previous
-	// holder, or -1 if there is none. It returns the new holder, or -1 if no grant comes in time.
+	// The function "next" waits until a client is granted the lock, and returns that client's index,
+	// or -1 if no grant comes in time. It ignores the client whose index is in the parameter "not".
+	// That is the previous holder, or -1 if there is none.
 	next := func(not int) (i int) {
 		a.Until(a.limit, func() bool {
 			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool {
@@ -59,9 +66,9 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 	holder := next(-1)
 	a.Sleep(min(a.PollEvery+time.Duration(n)*a.currentCycle, a.TTL/2))
 	for holder >= 0 && a.open(w, t) {
-		// Hold the lock until the previous holder is waiting again. Then hold it for a further
-		// random time, so that a release is equally likely at any point between two polls of a
-		// waiter.
+		// Hold the lock for twice the time of an acquire and release, which should be enough for the
+		// previous holder to begin waiting again. Then hold it for a further random time, so that a
+		// release is equally likely at any point between two polls of a waiter.
 		a.Sleep(2*a.currentCycle + a.Random(a.PollEvery))
 		old := queue[holder]
 		released := a.Go(func() { _ = old.Release(a.limit) })
@@ -72,8 +79,9 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 		if holder < 0 {
 			return
 		}
-		// A grant that came before the release is not a hand-off. Either the old lease had already
-		// ended, or there were two holders, which the check of the history will report.
+		// Take a sample only if the new holder's grant came after the old holder began to release. An
+		// earlier grant is not a hand-off. Either the old lease had already ended, or there were two
+		// holders, which the check of the history will report.
 		if from, to := old.Times(), queue[holder].Times(); from.Releasing != 0 && to.Granted >= from.Releasing {
 			t.add(to.Granted - from.Releasing)
 			t.update(func() { t.piped = t.piped || to.Piped })

@@ -10,8 +10,8 @@
 //   - [Peers] compares several locks on one server (peers.go).
 //
 // Every benchmark is run by package executor, as an [executor.RunSpec]. A benchmark therefore has
-// the same clients, proxies and faults as a run of locksim. It works in the simulator as well as on
-// a real server, and its history is checked for mutual exclusion.
+// the same clients, proxies and faults as a run of locksim. Like such a run, it can use the
+// simulator or a real server, and its history is checked for mutual exclusion.
 //
 // The benchmarks print nothing. Each returns a [result.Result]. If an error ends a benchmark
 // early, it still returns what it has measured so far, marked as incomplete.
@@ -21,6 +21,7 @@
 //   - A sample is one measured time, such as the duration of one acquire.
 //   - A cell is one line in the table of a result. It has the figures for one combination of
 //     parameters, which are called its labels. A tally collects the samples for a cell (tally.go).
+//   - A case is a situation in which an acquire is timed, such as a hand-off; see [Case].
 //   - The answer is the sentence or two that sum up a result.
 //   - A batch is a set of locks that are tested together, so that one fault gives a sample for each
 //     lock (batch.go). One client, the holder, holds them all. Another, the waiter, waits for them.

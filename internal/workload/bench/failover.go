@@ -32,7 +32,7 @@ func Failures() []fault.Effect {
 	}
 }
 
-// The numbers of the two clients of Failover. The holder fails, and the waiter takes over its
+// The indexes of the two clients of Failover. The holder fails, and the waiter takes over its
 // locks.
 const holder, waiter = 0, 1
 
@@ -56,14 +56,15 @@ type FailoverConfig struct {
 	Parallel int
 }
 
-// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. That is
-// enough for eight batches of locks, which take two to three ttls each. Eight batches of maxParallel
-// locks give the default number of samples.
+// DefaultFailoverTTLs is the default of FailoverConfig.Duration, in multiples of the ttl. It is
+// chosen so that there is time to take DefaultSamples samples. That takes eight batches of
+// maxParallel locks, and a batch takes two to three ttls.
 const DefaultFailoverTTLs = 24
 
-// minParallel and maxParallel bound the default of FailoverConfig.Parallel. The maximum spreads the
-// default number of samples over at least eight batches. One large batch would not do: if a library
-// renews all its locks at once, the samples of a batch are nearly the same.
+// minParallel and maxParallel bound the default of FailoverConfig.Parallel, the number of locks in
+// a batch. The maximum spreads the default number of samples over at least eight batches. One large
+// batch would not do, because some libraries renew all their locks at once. All leases of the batch
+// would then expire together, and give nearly the same sample.
 const minParallel, maxParallel = 5, DefaultSamples / 8
 
 // Validate checks c without starting a server.
@@ -137,8 +138,9 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
 				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
-				// newFailer may have seen overlaps while it found out whether the lock renews its leases.
-				// Those overlaps belong to no cell, so the first cell reports them.
+				// The tally "calibration" has the overlaps that newFailer saw while it found out whether
+				// the lock renews its leases. They belong to no cell, but must not go unreported, so the
+				// first cell counts them.
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
@@ -167,16 +169,16 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 }
 
 // noteIgnoredTTL adds a note to the result if the failovers in t took much more or much less time
-// than the ttl. Such a difference suggests that the lock does not use the ttl that it is given.
-// There is no note if the background faults could explain the difference.
+// than the ttl, or if a lock was not taken over at all. That suggests that the lock does not use
+// the ttl that it is given. There is no note if the background faults could be the cause.
 func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, faults fault.Plan) {
 	if has(faults, fault.Partition, fault.PacketLoss, fault.ClockOffset) ||
 		size(faults, fault.Latency)+size(faults, fault.Jitter) > s.TTL/20 {
 		return
 	}
 	median := time.Duration(result.Median(t.samples))
-	// A fast failover is suspicious only after a partition. A crash closes the holder's connection,
-	// which rightly frees a lock that is tied to that connection.
+	// A fast failover is suspicious only after a partition, and not after a crash. A crash closes the
+	// holder's connection, and some servers rightly free the holder's locks as soon as that happens.
 	tooFast := len(t.samples) > 0 && median < s.TTL/3 && failure == fault.Partition
 	tooSlow := len(t.samples) > 0 && median > 2*s.TTL
 	if t.stuck > 0 || tooFast || tooSlow {
@@ -233,8 +235,8 @@ func (s *session) parallel(limit int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// A cycle is an acquire and a release. Assume that each lock, with its holder and its waiter,
-	// keeps the server busy for two cycles per renewal interval. Return how many such locks fit.
+	// Estimate that each lock, with its holder and its waiter, keeps the server busy for as long as
+	// two acquires and two releases in every renewal interval. Return how many such locks fit.
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 
@@ -248,20 +250,20 @@ func (s *session) canInject(f fault.Effect) error {
 	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
-// measure takes the samples of one cell, and adds them to t. "faults" has the background faults.
-// measure sets up a batch of locks and makes the holder fail. It repeats that until there are enough
-// samples, the time is up, or a lock is not taken over in time. For NoFailure it calls the method
-// "watch" instead.
+// The method "measure" takes the samples of one cell, and adds them to t. It sets up a batch of
+// locks and makes the holder fail. It repeats that until there are enough samples, the time is up,
+// or a lock is not taken over in time. For NoFailure it calls the method "watch" instead.
 //
-// A background partition recurs in a cycle. The cycle consists of equally long parts, and the
-// constant PartitionPeriod is their number. The client is cut off in the first part, and connected
-// in the others. With each batch, the holder fails in the next part of the waiter's cycle. Some
-// failures thus happen while the waiter is cut off.
+// The parameter "faults" has the background faults. If one of them is a partition, it recurs in a
+// cycle. For example, a partition of 1s cuts a client off for the first second of every five; see
+// PartitionPeriod. A failover may then depend on where in the waiter's cycle the holder fails,
+// because a waiter that is cut off cannot take a lock over. So the batches cover the cycle evenly.
+// In the example, the first batch's holder fails 0s to 1s into the waiter's cycle, the next
+// batch's holder 1s to 2s into it, and so on. For that purpose, the waiter's cycle is started anew
+// for each batch, just before the failure.
 func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) error {
 	// Start the background faults. The holder gets all of them now. The waiter gets only "steady",
-	// the faults other than partitions. Its partitions start just before each failure, because some
-	// must coincide with the failure to delay the takeover. If they started now, the setup of a batch
-	// would wait them out.
+	// the faults other than partitions, because the loop below starts the waiter's partitions.
 	steady, _ := split(faults)
 	partition := size(faults, fault.Partition)
 	for client, p := range []fault.Plan{holder: faults, waiter: steady} {
@@ -278,7 +280,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	w := f.newWindow(f.c.Samples, f.c.Duration, steady)
 	minBatches := 1
 	if partition > 0 {
-		minBatches = PartitionPeriod // one batch for each part; see above
+		minBatches = PartitionPeriod // enough to cover the waiter's cycle of partitions once
 	}
 	// "batches" is the number of batches that are expected to be needed for all samples.
 	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
@@ -286,25 +288,25 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
-		// Shrink the last batch to the samples that are still needed, but not below minParallel. Do not
-		// shrink it under a recurring partition, where each part of the cycle must have the same
-		// weight.
+		// Shrink the last batch to the samples that are still needed, but not below minParallel. Under
+		// a recurring partition, keep all batches equal: each covers another stretch of the waiter's
+		// cycle, and a smaller batch would give its stretch too few samples.
 		if partition == 0 {
 			n = min(n, max(f.c.Samples-t.count(), minParallel))
 		}
 		b, err := f.newBatch(holder, waiter, n, limit)
 		if err == nil {
 			if f.renews {
-				// Make the holder fail at a different point between two renewals in each batch. A library
-				// may renew all its locks at once, so one batch may cover only one point.
+				// Make the holder fail at a different point of the renewal interval in each batch. If the
+				// library renews all its locks at once, the locks of one batch sample only one such point.
 				slot := f.RenewEvery / time.Duration(batches)
 				b.settle()
 				f.Sleep(time.Duration(i%batches)*slot + f.Random(slot))
 			}
 			stop := func() error { return nil }
 			if partition > 0 {
-				// Start the waiter's cycle of partitions at a random point in part i%PartitionPeriod of the
-				// cycle. The holder fails right away, and so within that part.
+				// Start the waiter's cycle of partitions partway through, at the point at which the holder
+				// is to fail. That point is about one partition's length later with each batch.
 				cut := fault.Fault{Effect: fault.Partition, Target: waiter, Duration: partition}
 				stop = f.flap(cut, time.Duration(i%PartitionPeriod)*partition+f.Random(partition))
 			}
@@ -349,7 +351,8 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	}
 	b.harmed = true
 	if failure == fault.Crash {
-		// Ending a crash starts the holder again. Leave that to batch.end.
+		// After a crash, calling the function "heal" would start the holder again. Put that off until
+		// batch.end, and give takeOver a function that does nothing.
 		b.restart = heal
 		heal = func() error { return nil }
 	}
@@ -364,8 +367,8 @@ func (b *batch) kept() []bool {
 }
 
 // takeOver waits until the waiter has taken over the locks after a failure, and adds the time of
-// each failover to t. A lock that is not taken over within b.limit is added as stuck. takeOver then
-// calls "heal" to end the failure.
+// each failover to t. A lock that is not taken over within b.limit gives no sample, and is counted
+// in t.stuck. takeOver then calls the function "heal" to end the failure.
 //
 // "began" is the time of the failure, and "kept" says which locks the holder still had just before
 // it. The result "lost" counts the locks that the holder had lost before the failure. These are the
@@ -415,9 +418,9 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 		var held time.Duration
 		for i, kept := range b.kept() {
 			until := f.Now()
-			// A lock is lost if the waiter got it, or if the holder says that it no longer has it.
-			// After an interruption of the run the holder cannot be asked, so only the waiter's
-			// grant counts.
+			// A lock is lost if the waiter got it, or if the holder says that it no longer has it. If the
+			// run has been stopped (f.Err is not nil), the holder cannot answer, and "kept" may be false
+			// for a lock that it still has. Then only the waiter's grant counts.
 			if b.awaited[i].Granted() || !kept && f.Err() == nil {
 				lost++
 				until = cmp.Or(b.awaited[i].Times().Granted, until)

@@ -17,10 +17,10 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
-// PartitionPeriod is the time from the start of one recurring partition to the start of the next,
-// in multiples of the partition's Duration. A client is thus cut off for a fifth of the time. That
-// is enough to show in the 99th percentile (p99) of the samples, and too little to dominate the
-// median (p50).
+// PartitionPeriod says how often a background partition recurs. It is the time from the start of
+// one partition to the start of the next, in multiples of the partition's Duration. A client is
+// thus cut off for a fifth of the time. That delays enough samples to show in their 99th percentile
+// (p99), and too few to dominate their median (p50).
 const PartitionPeriod = 5
 
 // The largest faults that are accepted. With larger ones, a measurement would hardly ever end.
@@ -153,7 +153,7 @@ func (s *session) supported(faults ...fault.Fault) error {
 		if err != nil {
 			return err
 		}
-		_ = end() // only the end of a server fault can fail, and f hits a client
+		_ = end() // ending a fault can fail only if the fault hit the server, and these hit clients
 	}
 	return nil
 }
@@ -189,8 +189,10 @@ func (s *session) disturb(p fault.Plan, clients ...int) (end func(), err error) 
 func (s *session) apply(f fault.Fault) (end func() error, err error) {
 	switch {
 	case f.Duration > 0:
-		// Start in the gap between two partitions, at a random point. A measurement that lasts for
-		// PartitionPeriod times f.Duration then includes one whole partition.
+		// The fault is a recurring partition. Start at a random point in the gap between two
+		// partitions, and never in the middle of one. The first partition then has its full length, and
+		// ends within PartitionPeriod times f.Duration. So a measurement that lasts that long includes
+		// one whole partition.
 		return s.flap(f, f.Duration+s.Random((PartitionPeriod-1)*f.Duration)), nil
 	case f.Effect == fault.ClockOffset && f.Target%2 == 0:
 		f.Amount /= -2
@@ -221,7 +223,7 @@ func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {
 		for ; wait(gap); gap, left = (PartitionPeriod-1)*length, length {
 			heal, err := s.Inject(f, nil)
 			if err != nil {
-				return // not expected, because session.supported has tried the fault
+				return // unlikely: session.supported has already injected this fault once
 			}
 			wait(left)
 			_ = heal()

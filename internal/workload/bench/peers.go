@@ -1,11 +1,12 @@
 package bench
 
 // This file has the Peers benchmark, which compares several locks. It runs parts of Acquire and
-// Failover for each lock, and then compares each lock's medians with those of the first lock. The
-// other locks are called its peers.
+// Failover for each lock. The first lock is the one in PeersConfig.Target, and the other locks are
+// called its peers. Each peer's median times are compared with those of the first lock.
 //
-// The acquires are measured in rounds. In each round the locks take turns, so that every lock is
-// measured once.
+// The acquires are measured in three situations, or cases: Uncontended, HandOff and Burst (see
+// Case). They are measured in rounds. In each round, the locks are measured one after another, each
+// in all three cases.
 
 import (
 	"cmp"
@@ -48,18 +49,21 @@ const (
 	// roundDuration is the time after which a round stops measuring a case, even if samples are
 	// missing.
 	roundDuration = 2 * time.Second
-	// roundFailovers is how many failovers are timed for each lock, for each round of acquires. The
-	// failovers themselves are not part of the rounds, and are all measured after the last one.
+	// roundFailovers sets the number of failovers that are timed for each lock, which is
+	// roundFailovers times the number of rounds. So asking for more acquires also gives more
+	// failovers. The failovers are all measured after the last round.
 	roundFailovers = 30
 )
 
 const (
-	// One lock is called faster than another only if the ratio of their medians exceeds
-	// minDifference. Disjoint confidence intervals are needed too, but are not enough: the host's
-	// speed may have changed between the two measurements.
+	// minDifference keeps small differences from being reported. One lock is called faster than
+	// another only if the other's median is more than minDifference times its own, and the confidence
+	// intervals of the two medians are disjoint. Disjoint intervals alone would not be enough, because
+	// the locks are measured at different times, and the host's speed may have changed in between.
 	minDifference = 1.1
-	// Two locks are called about the same only if the ratio of their medians is at most maxAlike,
-	// even at the far ends of their confidence intervals.
+	// maxAlike limits the uncertainty with which two locks are called about the same. The upper end
+	// of each median's confidence interval must be at most maxAlike times the lower end of the
+	// other's.
 	maxAlike = 1.25
 )
 
@@ -129,8 +133,10 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			conditions{c.Faults}.labels(c.Faults), leaseLabels(c.Target))
 	}
 
-	// Measure the acquires in turns. There is one tally for each case and lock, ordered by case,
-	// and it collects the samples of all rounds.
+	// Measure the acquires. Each iteration measures one lock in one round, and every second round
+	// takes the locks in reverse order. "rows" has an element for each case. Each combination of a
+	// case and a lock has one tally, which collects the samples of all rounds. The tally of case
+	// number k and lock number i is tallies[k*len(targets)+i].
 	rows := c.acquireConfig(c.Target).rows()
 	tallies := make([]tally, len(rows)*len(targets))
 	var err error
@@ -149,8 +155,9 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	}
 	for k := range tallies {
 		r := rows[k/len(targets)]
-		// Drop the extra metrics, such as the count of requests, because each round has added its
-		// own copy.
+		// Drop the tally's metrics, such as the number of requests in an acquire. Each round has
+		// appended them again, so the cell would show them several times. The median is not among them,
+		// because addCell computes it from the samples.
 		tallies[k].metrics = nil
 		b.addCell(&tallies[k], r.distribution(), err != nil, labels(k%len(targets), string(r.Case))...)
 	}
@@ -177,8 +184,9 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	return b.finish(ctx, err, compare(b.Cells, names))
 }
 
-// peerNames returns a short name for each target. If two short names would be the same, it returns
-// the subjects' full names instead.
+// peerNames returns a short name for each target. For a built-in library, that is the subject's
+// name without scenario.LibraryPrefix, and for any other lock it is Target.name. If two short names
+// would be the same, peerNames returns every subject's Name unchanged instead.
 func peerNames(targets []Target) []string {
 	var names []string
 	for _, t := range targets {
@@ -196,10 +204,11 @@ func peerNames(targets []Target) []string {
 	return names
 }
 
-// compare compares the cells of each peer with the cells of the first lock, names[0], and records
-// the outcome in the peer's cells. It returns sentences that say in which cases each peer is faster
-// or slower. If a lock had two holders at once, its sentence says only that, and comes before the
-// other sentences.
+// The function "compare" compares each cell of each peer with the first lock's cell for the same
+// case; see compareCell. The parameter "names" lists all locks, beginning with the first lock. The
+// text returned has a sentence for each peer that says in which cases the peer is faster or slower.
+// If a lock had two holders at once, its sentence says only that, and comes before the other
+// sentences.
 func compare(cells []result.Cell, names []string) string {
 	var sentences []string
 	for _, name := range names {
@@ -239,10 +248,11 @@ func compare(cells []result.Cell, names []string) string {
 	return strings.Join(sentences, " ")
 }
 
-// compareCell compares the median of c with the median of the reference cell. It returns an outcome
-// such as result.Faster, or "" if either cell has no median. The outcome becomes the remark of c if
-// c has none yet. Unless the host was overloaded, the ratio of the medians is added to the metrics
-// of c.
+// compareCell compares the median of c, a peer's cell, with the median of the parameter
+// "reference", which is the first lock's cell for the same case. It returns an outcome such as
+// result.Faster, or "" if either cell has no median. The outcome also becomes c.Remark, unless c
+// already has a remark. Unless the host was overloaded, the ratio of the medians is added to
+// c.Metrics.
 func compareCell(c *result.Cell, reference result.Cell) string {
 	q, ok := c.Distribution().Quantile(0.5)
 	r, refOK := reference.Distribution().Quantile(0.5)

@@ -28,15 +28,16 @@ var outages = [...]fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, f
 type setting struct {
 	// ttl and renew are the ttl and the renewal interval that the lock is asked to use.
 	ttl, renew time.Duration
-	// uses lists the ways to run the lock with this setting; see TuneConfig.Uses.
+	// The field "uses" lists the ways to run the lock with this setting, such as directly or in a
+	// leader election; see TuneConfig.Uses.
 	uses []Use
 
-	// "failover" is the failover time that Tune reports to the user: the slowest measured failover
-	// plus the safety margin (marginPercent). It is negative if it is unknown.
+	// The field "failover" is the failover time that Tune reports to the user. It is the slowest
+	// measured failover plus a safety margin of marginPercent, or negative if it is unknown.
 	failover time.Duration
-	// "survives" is the longest survivable outage that Tune reports to the user, with the safety
-	// margin subtracted. It applies to every kind of outage that was tried, and to every Use. It is
-	// negative if it is unknown.
+	// The field "survives" is the length of outage that Tune tells the user a holder can survive, or
+	// negative if it is unknown. It is less than what was measured, so that it holds for every kind
+	// of outage and every Use; see setFigures.
 	survives time.Duration
 
 	// partial reports that an error or an interruption cut the measurement short.
@@ -57,9 +58,10 @@ type setting struct {
 	skew search
 	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// "silent" is set if the holder sent at most one request while countRequests watched it. Such a
-	// holder may have kept its lock without renewing it, which suggests that the lock uses a much
-	// longer ttl than it was given; see series.checkTTL.
+	// The field "silent" is set if an undisturbed holder sent at most one request while countRequests
+	// watched it. If such a holder keeps its lock for longer than the ttl, it does so without
+	// renewals. That suggests that the lock uses a much longer ttl than it was given; see
+	// series.checkTTL.
 	silent bool
 	// undisturbed is the tally of the trials that inject no fault, and records whether mutual
 	// exclusion held in them. The host's stalls during all rounds are added to this tally too.
@@ -78,8 +80,9 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// "reserve" returns the greatest Use.Reserve in s.uses, or 0 if s.uses is empty. A Reserve is how
-// much sooner a Use gives up during an outage than the lock itself does.
+// The method "reserve" returns the greatest Use.Reserve in s.uses, or 0 if s.uses is empty. A
+// Reserve is the time by which a Use shortens the outage that a holder survives. For example, a
+// leader election may stop the leader's work some time before the lease ends.
 func (s *setting) reserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
@@ -97,8 +100,9 @@ func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	return names
 }
 
-// setFigures computes s.failover and s.survives from the measurements. s.survives is based on the
-// kind of outage that the holder tolerated least well.
+// setFigures computes s.failover and s.survives from the measurements. For s.survives, it takes the
+// longest survived outage of each kind, subtracts s.reserve() and a safety margin, and keeps the
+// least of these times.
 func (s *setting) setFigures() {
 	s.failover = withMargin(s.slowest())
 	s.survives = -1
@@ -126,15 +130,16 @@ type search struct {
 	tally
 }
 
-// passed returns the greatest size that did no harm. It returns 0 if the least size that was tried
-// did harm, and -1 if no size was tried.
+// The method "passed" returns the greatest size that did no harm and is less than every size that
+// did. It returns 0 if the least size that was tried did harm, and -1 if no size was tried.
 func (s *search) passed() time.Duration {
 	greatest := time.Duration(-1)
 	if s.failed > 0 {
 		greatest = 0
 	}
 	for _, size := range s.passes {
-		// A size of s.failed or more can have been harmless only by luck.
+		// Ignore a harmless size of s.failed or more. For example, if a holder survived an outage of 2s
+		// but not one of 1s, it survived the longer one only by luck.
 		if s.failed == 0 || size < s.failed {
 			greatest = max(greatest, size)
 		}
@@ -142,8 +147,9 @@ func (s *search) passed() time.Duration {
 	return greatest
 }
 
-// next returns n sizes to try next. They evenly divide the range from the greatest harmless size to
-// the least harmful size. If no size has done harm yet, the range ends at the given limit.
+// The method "next" returns n sizes for the next round to try. They evenly divide the range from
+// the greatest harmless size to the least harmful size. If no size has done harm yet, the range
+// ends at the parameter "limit".
 //
 // The argument "need" is the size that the user requires the lock to tolerate, or 0.
 func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
@@ -152,7 +158,8 @@ func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) 
 	for i := range n {
 		sizes = append(sizes, (low + step*time.Duration(i+1)).Round(time.Millisecond))
 	}
-	// Test the required size directly, in place of the size that is nearest to it.
+	// If the required size lies within the range, try it in place of the size that is nearest to it.
+	// That shows directly whether the lock meets the user's need.
 	if low < need && need < high {
 		nearest := int((need - low + step/2) / step)
 		sizes[min(max(nearest, 1), n)-1] = need
@@ -193,8 +200,8 @@ func (s *search) trial(size time.Duration, try func() (b *batch, harmless bool, 
 }
 
 // The indexes of the clients that measure a setting. Each trial of a round has its own holder,
-// because the trials run at the same time and a fault affects all locks of a client. The names
-// skewTrial, powerLoss and so on below are methods of "session".
+// because the trials run at the same time and a fault affects all locks of a client. The trials are
+// the methods skewTrial, countRequests, powerLoss, cutOff and survival of the type session.
 const (
 	// skewHolder and skewWaiter are the clients of skewTrial, which offsets their wall clocks.
 	skewHolder, skewWaiter = 0, 1
@@ -207,7 +214,7 @@ const (
 	commonWaiter = 5
 	// cutOffHolder is the holder that cutOff partitions from the server.
 	cutOffHolder = 6
-	// outageHolders is the number of the first holder that the method survival uses. There are
+	// outageHolders is the index of the first holder that the method "survival" uses. There are
 	// searchWidth such holders for each kind of outage.
 	outageHolders = 7
 	// settingClients is the total number of clients.
@@ -219,33 +226,39 @@ const (
 	// small because each length needs a holder process of its own, and a small host cannot start
 	// many heavy processes, such as JVMs, at once.
 	searchWidth = 2
-	// searchRounds is the number of rounds that try outages. Each round narrows the range to a
-	// third, so three rounds find the longest survivable outage to within a 27th of the ttl.
+	// searchRounds is the number of rounds that try outages. The range of lengths is at first from 0
+	// to the ttl. The two lengths of a round divide the range into thirds, and the next round
+	// searches one of those. So three rounds find the longest survivable outage to within a 27th of
+	// the ttl.
 	searchRounds = 3
 	// survivalLocks is the number of locks that a holder has during an outage, all of which it must
-	// keep. With several locks, one outage hits each lock at a different point between its
-	// renewals. Just before a renewal is normally the worst point, but a library's retry delays can
-	// make another point worse.
+	// keep. With several locks, one outage hits each lock at a different point between its renewals.
+	// An outage that begins just before a renewal is normally the hardest to survive. But another
+	// point can be worse, for example if the library's last retry then comes just before the outage
+	// ends, and its next retry only after the lease has expired.
 	survivalLocks = 4
-	// maxSkewTTLs is the greatest clock skew that is tried, in multiples of the ttl. It is ample,
-	// because a lock that trusts wall clocks breaks at a skew of less than twice the ttl.
+	// maxSkewTTLs is the greatest clock skew that is tried, in multiples of the ttl. Suppose that a
+	// lock compares a lease's expiry time with the waiter's wall clock. A waiter whose clock is a
+	// little more than one ttl ahead then finds even a new lease expired. So four ttls are ample.
 	maxSkewTTLs = 4
-	// skewRounds is the number of rounds that search for the least harmful skew. The first tries
-	// the greatest skew. If the lock breaks, each further round halves the range, down to an eighth
-	// of the ttl.
+	// skewRounds is the greatest number of rounds that search for the least harmful skew. The first
+	// round tries maxSkewTTLs times the ttl. If that breaks the lock, each of the five further rounds
+	// halves the range, which finds the least harmful skew to within an eighth of the ttl.
 	skewRounds = 6
 )
 
-// "prepare" finds out three things that the trials depend on, and stores them in "set": how many
-// locks the server can handle, whether clock skew can be injected, and whether the lock renews its
-// leases. The argument "known" is a setting that has already been measured for this lock, or nil.
+// The method "prepare" finds out three things that the trials depend on, and stores them in the
+// parameter "set": how many locks the server can handle, whether clock skew can be injected, and
+// whether the lock renews its leases. The parameter "known" is another setting that has already
+// been measured for this lock, or nil. If it is nil, session.prepare also tests a race for a free
+// lock.
 func (s *session) prepare(set, known *setting) error {
 	parallel, err := s.parallel(2 * maxParallel)
 	if err != nil {
 		return err
 	}
-	// Give the failover trial half of the server's capacity, and leave the rest to the other
-	// trials.
+	// The server can handle about as many locks as the variable "parallel" says. Give half of them to
+	// the trial that measures failovers, and leave room for the trials that run at the same time.
 	set.parallel = max(parallel/2, minParallel)
 	set.skew.skipped = s.supported(clockSkew(s.TTL)...)
 	if known != nil {
@@ -273,13 +286,14 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 		}
 	}
 	if round == 0 && set.renews && s.canInject(fault.Partition) == nil {
-		// The outages above are all shorter than the ttl. A holder that gives up its lock too late
-		// overlaps with the next holder only in a longer outage, so also try an outage that
-		// outlasts the lease.
+		// Also try an outage that outlasts the lease. The outages above are all shorter than the ttl,
+		// and test whether the holder keeps its locks. The longer one tests whether the holder gives
+		// its locks up before the waiter takes them over.
 		trials = append(trials, trial{&set.partition().tally, s.cutOff})
 	}
-	// The first round tries the greatest skew. If the lock breaks, later rounds bisect the range
-	// below it.
+	// The first round tries the greatest clock skew. If that does no harm, no other skew is tried.
+	// Otherwise each later round tries the skew halfway between the greatest harmless one (or 0) and
+	// the least harmful one.
 	skew := maxSkewTTLs * s.TTL
 	if set.skew.failed > 0 {
 		skew = set.skew.next(1, 0, 0)[0]
@@ -310,10 +324,12 @@ func (s *session) outageTrials(set *setting, lengths func(*search) []time.Durati
 
 // failoverTrial returns the trial that measures failover times in the given round.
 func (s *session) failoverTrial(set *setting, round int) trial {
-	// The holder should fail just after a renewal, but which request completes a renewal depends on
-	// the lock. Some locks renew with a single write. Others need three requests: a write that
-	// conflicts, a read, and a write that succeeds. So the rounds alternate between failing the
-	// holder after its next request and after its next three requests.
+	// The holder should fail just after a renewal, because the lease then has the longest time left,
+	// and the failover is slowest. But the trial can only count the holder's requests, and locks
+	// differ in how many requests a renewal takes. Some renew with a single write. Others need three
+	// requests: a write that the server rejects as a conflict, a read, and a write that succeeds. So
+	// the holder fails after its next request in even rounds, and after its next three requests in
+	// odd rounds.
 	nth := 1 + 2*(round%2)
 	return trial{&set.failovers, func() (*batch, error) {
 		return s.powerLoss(set.renews, set.parallel, nth, &set.failovers)
@@ -324,8 +340,9 @@ func (s *session) failoverTrial(set *setting, round int) trial {
 // because ending a batch may start a new holder process, and the CPU time that the start takes
 // would disturb the trials that are still running.
 func (s *session) runRound(set *setting, trials []trial) error {
-	// Wait until the renewal timers of the previous round's locks have run out. A library may leave
-	// a timer running after a release, and the timer would give this round's locks extra renewals.
+	// Wait until any renewal timer from the previous round has fired. A library may leave such a
+	// timer running after a release. If the timer fired during this round, it could renew the
+	// client's new locks ahead of their schedule, and so distort the measurements.
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
 	batches := make([]*batch, len(trials))
 	errs := make([]error, len(trials))
@@ -391,8 +408,10 @@ func (s *session) cutOff() (*batch, error) {
 // locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
 // because nothing closes the holder's connections and a whole ttl is still to run.
 //
-// The argument "renews" says whether the lock renews its leases. If so, the power loss follows the
-// holder's nth request; see failoverTrial. The caller must end the batch.
+// The parameter "renews" says whether the lock renews its leases. If so, the power loss follows the
+// holder's nth request, counted from a time when every lock has been renewed at least once. The
+// caller picks nth so that this request is likely to complete a renewal. The caller must end the
+// batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
@@ -405,7 +424,8 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 		b.settle()
 	}
 	kept := b.kept()
-	// Partition the holder before crashing it, so that the server does not see its connections close.
+	// Partition the holder before crashing it. A crash alone would close the holder's connections,
+	// and the server might then free the locks at once. The partition hides that from the server.
 	switch {
 	case s.canInject(fault.Partition) != nil:
 		// Partitions are not available, so a plain crash has to do.
@@ -430,7 +450,7 @@ func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 }
 
 // skewTrial reports whether a holder keeps its lock while the waiter's wall clock is ahead of the
-// holder's by d. The result depends on overlaps, which are counted only when a batch is ended. So
+// holder's by d. To tell, it needs the number of overlaps, which only batch.end returns. So
 // skewTrial ends its batch itself, and always returns a nil batch.
 func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless bool, err error) {
 	end, err := s.disturb(clockSkew(d), skewHolder, skewWaiter)
@@ -445,10 +465,11 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 	if !set.renews {
 		hold = s.TTL * 9 / 10
 	}
-	// The skew has done harm if the history shows an overlap, or if the waiter took the lock while
-	// the holder's lease was valid. The second test is for holders that ask the server whether they
-	// still have the lock. Such a holder never says that it has a lost lock, so the history shows
-	// no overlap.
+	// The skew has done harm if the history shows an overlap. It has also done harm if the waiter
+	// took the lock while the holder's lease still seemed valid, which the variable "robbed" records.
+	// That does not always show as an overlap. For example, the waiter takes the lock too early, and
+	// batch.end asks the holder whether it still has the lock. The holder's library checks with the
+	// server, and answers no. The history then has no overlap, although the holder was robbed.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)
@@ -478,8 +499,8 @@ func (s *session) countRequests(set *setting) error {
 	waiter, _ := requestRate(s.Requests(requestWaiter, from), span, gap)
 	set.requests += (holder + waiter) / searchRounds
 	set.renewedEvery = every
-	// End the batch now instead of after the round, because a lease that is not renewed would have
-	// expired by then.
+	// End the batch now, instead of leaving that to runRound. If the lease is not renewed, it would
+	// expire while the other trials are still running, and the waiter would take the lock over.
 	_, err = b.end(&set.undisturbed)
 	return err
 }
@@ -501,8 +522,9 @@ func requestRate(requests []wire.Request, span, gap time.Duration) (perHour floa
 	if len(starts) < 3 {
 		return float64(len(requests)) / span.Hours(), 0
 	}
-	// Measure from the start of one burst to the start of another, which is a whole number of
-	// periods. Skip the first burst, because the span may have begun in the middle of it.
+	// Count the requests from the start of the second burst to the start of the last. That time is a
+	// whole number of periods, so the rate does not depend on where the span happens to begin and
+	// end. The first burst is left out, because the span may have begun in the middle of it.
 	first, last := starts[1], starts[len(starts)-1]
 	between := requests[last].Sent - requests[first].Sent
 	return float64(last-first) / between.Hours(), between / time.Duration(len(starts)-2)

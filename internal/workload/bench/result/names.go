@@ -22,11 +22,11 @@ const (
 	MedianName = "p50"
 	// RequestsName is the number of requests that one uncontended acquire sends to the server.
 	RequestsName = "requests"
-	// BaselineRatioName is the median time of an acquire divided by the median time of one raw
-	// conditional write (compare-and-swap) to the same server.
+	// BaselineRatioName is the median time of an acquire divided by the median time of a bare
+	// conditional write (compare-and-swap, or CAS) to the same server, made without any lock library.
 	BaselineRatioName = "acquire/CAS"
-	// ReferenceRatioName is, in a Peers result, a lock's median time divided by the first lock's
-	// median time.
+	// ReferenceRatioName is found in a Peers result, which compares several locks with the first of
+	// them. It is a lock's median time divided by the first lock's median time.
 	ReferenceRatioName = "p50/reference"
 	// FalseFailoversName is how often a healthy holder loses a lock, per hour of holding it.
 	FalseFailoversName = "false failovers/h"
@@ -44,8 +44,9 @@ const (
 	SurvivesName = "survives"
 	// SlowestName is the time of the slowest measured failover, without a margin.
 	SlowestName = "slowest failover"
-	// SkewBreaksName is the least clock skew that broke the lock, so that one client took the lock
-	// while another still held it. The skew is the difference between the two clients' wall clocks.
+	// SkewBreaksName is the least clock skew that broke the lock, which means that one client took
+	// the lock while another still held it. Clock skew is the difference between the two clients'
+	// wall clocks.
 	SkewBreaksName = "skew that breaks"
 	// SkewToleratedName is the greatest clock skew that was tried. If no skew broke the lock, a
 	// cell has this metric instead of SkewBreaksName.
@@ -79,7 +80,8 @@ const (
 	Refuted = "refuted"
 )
 
-// Values of Cell.Remark in a Peers result. They say how a lock compares with the first lock.
+// Values of Cell.Remark in a Peers result, which compares several locks with the first of them.
+// They say how the cell's lock compares with that first lock.
 const (
 	Faster = "faster"
 	Slower = "slower"

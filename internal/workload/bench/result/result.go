@@ -23,8 +23,9 @@ const Schema = "lockproof.bench/v1"
 // Kind is the benchmark that produced a result.
 type Kind string
 
-// The kinds of result. Each constant has the name of a lockbench command. The values are part of the
-// file format, so "sweep" and "compare" must stay, although no command has these names.
+// The kinds of result. Each constant is named after a lockbench command. The values of Tune and
+// Peers differ from the commands' names, but must not be changed, because they are part of the file
+// format.
 const (
 	Acquire  Kind = "acquire"
 	Failover Kind = "failover"
@@ -143,9 +144,10 @@ type Metric struct {
 	High float64 `json:"high,omitempty"`
 	// Better says whether a lower or a higher Value is better. It is empty if neither is.
 	Better Direction `json:"better,omitempty"`
-	// Samples has several measurements of this metric, or is empty. The Go tool benchstat needs
-	// several to test whether two results differ. For MedianName, for example, the measured times are
-	// split into consecutive parts, and each element is the median of one part.
+	// Samples has several measurements of this metric, or is empty. They are for benchstat, the Go
+	// tool that compares benchmark results, which needs several values to test whether two results
+	// differ. For example, for the metric MedianName, the cell's measured times are split into
+	// consecutive groups, and each element of Samples is the median of one group.
 	Samples []float64 `json:"samples,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once in the experiments that
 	// measured this metric. Only a Tune result sets it, because there each metric has its own
@@ -172,9 +174,9 @@ type Distribution struct {
 type Quantile struct {
 	Fraction float64 `json:"share"` // 0.5 for the median
 	Value    int64   `json:"value"`
-	// Low and High bound the 95% confidence interval of Value. With barely enough samples, that
-	// interval is the whole range from Distribution.Min to Distribution.Max. It then adds no
-	// information, and Low and High are left at 0.
+	// Low and High bound the 95% confidence interval of Value. If there are only just enough samples
+	// to report the quantile, the interval is the whole range from Distribution.Min to
+	// Distribution.Max. It then adds no information, and Low and High are left at 0.
 	Low  int64 `json:"low,omitempty"`
 	High int64 `json:"high,omitempty"`
 }
@@ -189,7 +191,7 @@ func (d Distribution) Quantile(fraction float64) (q Quantile, ok bool) {
 	return Quantile{}, false
 }
 
-// Label returns the value of a label, or "".
+// Label returns the value of the label with the given key, or "" if c has no such label.
 func (c Cell) Label(key string) string {
 	for _, l := range c.Labels {
 		if l.Key == key {
@@ -209,7 +211,8 @@ func (c Cell) Metric(name string) (m Metric, ok bool) {
 	return Metric{}, false
 }
 
-// Distribution returns the times of c, or the zero Distribution if it has none.
+// Distribution returns the summary of the times measured for c, or the zero Distribution if c has
+// none.
 func (c Cell) Distribution() Distribution {
 	if len(c.Distributions) == 0 {
 		return Distribution{}

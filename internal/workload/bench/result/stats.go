@@ -13,8 +13,8 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// tail is the probability that the true value lies below a 95% confidence interval, and likewise
-// the probability that it lies above.
+// The constant "tail" is the probability that the true value lies below a 95% confidence interval,
+// and likewise the probability that it lies above.
 const tail = 0.025
 
 // reportedQuantiles returns the quantiles that a Distribution has if there are enough samples.
@@ -53,8 +53,11 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	if n < 1 {
 		return 0, 0, false
 	}
-	// The number of samples below the true quantile has a binomial distribution. Choose the ranks
-	// so that each tail of that distribution has a probability of at most 2.5%.
+	// Each sample lies below the true quantile with the probability "fraction". So the number of
+	// samples below it has a binomial distribution. The sample of rank "low" is too high to be a
+	// lower bound only if that number is less than "low". The sample of rank "high" is too low to be
+	// an upper bound only if that number is "high" or more. Choose the ranks as close together as
+	// possible while each of these errors has a probability of at most 2.5%.
 	//
 	// The function "below" returns the probability that at most k samples are less than the true
 	// quantile. It uses the regularized incomplete beta function.
