@@ -26,12 +26,14 @@ type Exploration struct {
 	// Backends lists the available real backends. It includes the scenario's backend, unless that
 	// backend is simulated.
 	Backends []backend.Kind
-	// Only has the names by which the user has selected probes, or is empty. See Select.
+	// Only lists the names that the user has given in order to run only some of the probes. It is
+	// empty if the user wants all probes. See [Exploration.Select].
 	Only []string
 	// Strict makes every limitation and warning a violation.
 	Strict bool
-	// Budget is how long the whole exploration may take. If time is left after the default probes, it
-	// is spent on further probes. If Budget is 0, only the default probes run.
+	// Budget is how long the whole exploration may take. The workload first runs its usual probes.
+	// If time is left, it may plan further ones, such as longer scripts. If Budget is 0, only the
+	// usual probes run.
 	Budget time.Duration
 }
 
@@ -41,8 +43,9 @@ type Exploration struct {
 type Explorer interface {
 	// Add adds p to the plan, unless the plan has a probe of that name, and returns the planned probe.
 	//
-	// The caller must add simpler faults and shorter scripts first, because shrinking treats an
-	// earlier probe as the simpler one.
+	// The caller must add simpler faults and shorter scripts first. If several probes show the same
+	// failure, shrinking looks for the simplest of them, and takes an earlier probe to be simpler
+	// than a later one.
 	//
 	// The profile in p is ignored. Each run gets the value that Facts.Profile has when the run is
 	// queued.
@@ -52,18 +55,20 @@ type Explorer interface {
 	// Plan returns all planned probes, in the order in which they were added. The caller must not
 	// change the slice.
 	Plan() []Planned
-	// Adopt counts a run that is already checked, such as a measurement, as a run of its probe. The
-	// probe then need not be played again. Adopt adds the probe to the plan if necessary.
+	// Adopt records a run that was played and checked outside the plan, for example during the
+	// measurement. The run counts as a run of the probe in its Scenario.Probe, so that probe need
+	// not be played again. Adopt adds the probe to the plan if necessary.
 	Adopt(*executor.Result)
 	// Reset starts the exploration over after a failed measurement. It waits for any runs in
-	// progress, and empties the plan and Facts.Unsupported. It also stops the clients that earlier
-	// probes have left for reuse.
+	// progress, and empties both the plan and the map Facts.Unsupported. It also stops the idle
+	// clients that were kept from earlier probes for reuse.
 	//
 	// Reset must not be called once Planned.Ran is true for any probe.
 	Reset()
 
-	// PlayNow plays and checks a.Probe exactly as it is given, with the profile that the probe
-	// carries. It does not wait for other probes to finish first. The run is not recorded in the plan.
+	// PlayNow plays and checks the probe of the given Assignment. Unlike Add, it uses the profile
+	// that the probe carries, and not Facts.Profile. It does not wait for other probes to finish
+	// first. The run is not recorded in the plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
 	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in
 	// the same order. The runs are not recorded in the plan.
@@ -76,8 +81,8 @@ type Explorer interface {
 	// once. The probes run during a later call of Measure, RunWhile, RunAll or RunInBudget.
 	Start()
 	// RunWhile runs the plan for as long as busy() returns true for some planned probe. busy() must
-	// return false for a probe that is neither queued nor running, because RunWhile cannot wait for
-	// such a probe.
+	// return false for a probe that is neither queued nor running. Nothing would ever happen to such
+	// a probe, so the wait for it could not end.
 	RunWhile(ctx context.Context, busy func(Planned) bool) error
 	// RunAll runs the plan until every selected probe is decided (see Planned.Decided), and every
 	// finding has been confirmed by the repeated runs that it needs.
@@ -90,12 +95,14 @@ type Explorer interface {
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 
-	// Workers returns how many probes may run side by side, on all hosts together. The argument says
-	// whether the probes start new processes for their clients, or reuse processes.
+	// Workers returns how many probes may run side by side, on all hosts together. The number may
+	// depend on the given Placement, which says whether the probes start new processes for their
+	// clients, or reuse processes.
 	Workers(at executor.Placement) int
 	// RampUp lets many probes start at once. Without RampUp, the number of running probes grows
-	// gradually. A workload calls RampUp if its probes put little load on the host, or if its
-	// Player itself holds probes back while the host is busy (see Player.Isolated).
+	// gradually, so as not to overload the host. A workload calls RampUp if that caution is not
+	// needed: its probes put little load on the host, or its [Player], which plays the probes,
+	// itself delays them while the host is busy (see Player.Isolated).
 	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)
@@ -122,8 +129,9 @@ type Planned interface {
 	Optional() bool
 	// SetOptional changes what Optional reports.
 	SetOptional(bool)
-	// Selected reports whether the probe counts for the exploration's final summary: it is not
-	// optional, and the Explorer has not dropped it.
+	// Selected reports whether the probe counts for the exploration's final summary. It does unless
+	// it is optional, or the Explorer has dropped it. The Explorer drops a probe whose fault cannot
+	// be injected, for example.
 	Selected() bool
 }
 
@@ -147,13 +155,14 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 	return kept
 }
 
-// NoteNoRequests adds a note for the user if r, a live run without faults, has no requests. The note
-// says that races in the lock were not tested. A fault provokes a race by hitting a chosen request,
-// so it needs a request to aim at. System calls on files count as requests too.
+// NoteNoRequests tells the user that races in the lock were not tested, if r is a live run in which
+// no requests were recorded. r must be a run without faults. A probe provokes a race by aiming a
+// fault at a chosen request, which is impossible if there are none. File calls count as requests
+// too.
 //
-// dir is the name by which the user knows the directory that the clients share. ownProcess says
-// whether the lock runs in a process of its own. Without such a process, the system calls of the
-// lock cannot be traced.
+// The other parameters serve to explain why no file calls were seen either. dir is the name by which
+// the user knows the directory that the clients share. ownProcess says whether the lock runs in a
+// process of its own, without which its file calls cannot be traced.
 func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess bool) {
 	if len(r.Requests) > 0 || e.Simulated() {
 		return

@@ -17,14 +17,15 @@ import (
 type Facts struct {
 	// Profile is what has been measured about the subject. Every probe carries a copy.
 	Profile history.Profile
-	// Placement says which clients may share or reuse processes when a probe is run for the first
-	// time. A repetition may use another placement. The initial value is executor.Reused.
+	// Placement says whether the clients of a probe get new processes, or reuse or share processes
+	// with other probes. It applies to the first run of each probe; later runs may use another
+	// placement. The initial value is executor.Reused.
 	Placement executor.Placement
 	// Server is the name and version of the server.
 	Server string
 	// Calls are the victim's requests in runs without faults.
 	Calls []Call
-	// Coverage says up to which bounds the probes were exhaustive.
+	// Coverage says how thorough the probes were, for example up to which length all scripts ran.
 	Coverage Coverage
 	// Unsupported maps the name of each fault that cannot be injected to the reason. The Explorer
 	// drops the probes with such a fault, and lists the fault as not tested.
@@ -32,7 +33,8 @@ type Facts struct {
 	// NotTested lists what could not be probed, with one element for each reason.
 	NotTested []NotTested
 	// Seen has a line for each kind of failure that occurred in a probe, but does not count as a
-	// violation. An example is a standby that had only just started, and did not take over.
+	// violation. For example, a standby did not take over, but it had only just started and may not
+	// have been ready.
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
@@ -47,7 +49,8 @@ func (f *Facts) Note(text string) {
 	}
 }
 
-// NoteFirst adds the note beginning+rest, unless f has a note with the same beginning.
+// NoteFirst adds a note that consists of its two arguments joined together. It does nothing if f
+// already has a note that starts with the first argument.
 func (f *Facts) NoteFirst(beginning, rest string) {
 	if !slices.ContainsFunc(f.Notes, func(note string) bool { return strings.HasPrefix(note, beginning) }) {
 		f.Note(beginning + rest)
@@ -75,37 +78,45 @@ type NotTested struct {
 type Call struct {
 	// Step is the name of the step, as in the names of probes.
 	Step string `json:"step"`
-	// Ops has the operation of each request. Ops[i] is the request with the Point.Index i+1.
+	// Ops has the operation of each request, such as GET or SET, in the order of sending. A probe
+	// names the request that its fault hits by a number that counts from 1 (script.Point.Index), so
+	// the number of Ops[i] is i+1.
 	Ops []string `json:"ops"`
-	// Site describes the step of a library's script. It is zero for other subjects.
+	// Site says, among other things, which kind of call the victim makes in the step. It is zero
+	// unless the subject is a library.
 	//
-	// Package explore uses Site to find the call that a finding blames, such as a release. The Ops of
-	// that call become a part of the finding's ID, so that the ID changes when the requests change.
+	// Package explore uses Site to build the ID by which a baseline accepts a finding. If the
+	// finding blames a release, for example, explore looks for the Call whose Site is a release, and
+	// puts its Ops into the ID. So if the library changes how it releases, the finding gets a new
+	// ID.
 	Site script.Step `json:"-"`
 }
 
-// Coverage has the bounds up to which an exploration was exhaustive.
+// Coverage says how thorough an exploration of a library was. The scripts of such an exploration are
+// generated sequences of calls, such as "acquire, release, acquire".
 type Coverage struct {
-	// Depth is a length of scripts, in calls. All scripts up to that length were run. If Depth is 0,
-	// the Coverage claims nothing.
+	// Depth is the number of calls up to which every possible script was run. If Depth is 0, the
+	// Coverage claims nothing.
 	Depth int `json:"depth"`
-	// Reach is the length, in calls, of the longest scripts. Of the scripts longer than Depth, only
-	// some were run: enough to make each call once in each state of the lock.
+	// Reach is the number of calls in the longest scripts. Of the scripts longer than Depth, only
+	// some were run. A script was left out if an earlier one ended with the same call in the same
+	// state of the lock.
 	Reach int `json:"reach"`
-	// Requests is the number of requests at which every fault was injected.
+	// Requests is the number of the victim's requests that were tested with each applicable fault.
 	Requests int `json:"requests"`
-	// Second is the number of requests at which a second fault was injected. The victim sends those
-	// requests only after a first fault.
+	// Second is the number of further requests, which were tested with a second fault. They are
+	// requests that the victim sends only in response to a first fault, such as a retry.
 	Second int `json:"second_requests"`
-	// Files reports that the lock uses files, so that its requests are system calls. At a system call
-	// that changes no file, only a delay, an error and a pause were injected.
+	// Files reports that the lock is kept in files, so that file calls take the place of requests. A
+	// file call that changes no file, such as a read, was not tested with every fault, but only with
+	// a delay, an error and a pause.
 	Files bool `json:"files,omitempty"`
-	// Continued is a length of continuations, in calls. All continuations up to that length were run.
-	// If several faults of one kind left the clients in the same state, the continuations were run
-	// after only one of those faults.
+	// Continued is the number of calls up to which every possible continuation was run. To save
+	// time, they were not run after every probe: if several probes had the same kind of fault and
+	// left the clients in the same state, only one of them was continued.
 	Continued int `json:"continued"`
-	// EveryFaultContinued reports that the continuations were run after every fault, and not only
-	// after one fault for each state of the clients.
+	// EveryFaultContinued reports that the saving described at Continued was not made, so that each
+	// of those probes was continued.
 	EveryFaultContinued bool `json:"every_fault_continued,omitempty"`
 	// Partial reports that probes were left out, so that none of the above is claimed.
 	Partial bool `json:"partial,omitempty"`

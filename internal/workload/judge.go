@@ -28,10 +28,12 @@ func Judge(ctx context.Context, r *executor.Result) {
 			v.Symptoms[i].Declare.SharedByThreads = false
 		}
 	}
-	// The checker lists the gravest symptom first, so only v.Symptoms[0] is looked at.
+	// Where the status depends on a symptom, only v.Symptoms[0] is used, because the checker lists
+	// the gravest symptom first.
 	switch {
 	case v.Verdict == verdict.Violation:
-		// A violation counts even if the fault never fired.
+		// This case comes before ProbeNotReached, which means that the fault never fired, because a
+		// violation counts even then.
 		o.Status = executor.ProbeViolation
 	case o.Status == executor.ProbeNotReached:
 		o.Reason = "the victim did not send that request, or its protocol does not allow the fault there"
@@ -51,11 +53,16 @@ func Judge(ctx context.Context, r *executor.Result) {
 }
 
 // mayShareByDesign reports whether the lock of the probe p might let two threads of a client hold it
-// at once on purpose. Only then should the user be advised to declare SharedByThreads. In any other
-// lock such sharing is a bug, which the advice would hide.
+// at once on purpose.
+//
+// When the checker sees two such threads, it suggests that the user declare the sharing in the
+// lock's contract (SharedByThreads), which makes the violation go away. Judge withdraws that
+// suggestion if this function returns false. The sharing is then a bug, and the declaration would
+// hide it.
 func mayShareByDesign(p *script.Probe) bool {
-	// The profile says whether such sharing is declared or was measured. The script Threads is
-	// that measurement, so it cannot rely on the profile.
+	// p.Profile.SharedByThreads is set if the contract declares such sharing, or if the measurement
+	// has seen it. The measurement looks for it with script.Threads. The profile does not have the
+	// answer yet when that script runs, so assume that sharing is possible.
 	//
 	// An empty script means that the history came without its scenario (see explore.Check). Nothing
 	// is known about the lock then.
@@ -68,9 +75,9 @@ func Shows(r *executor.Result, kind verdict.SymptomKind) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
 }
 
-// Stalled reports whether the host stalled so much during r that a correct lock may have lost a
-// lease. That is the case if the stalls within some interval of one ttl add up to more than
-// limits.LongStall.
+// Stalled reports whether the host stalled so much during r that a correct lock may have been unable
+// to renew a lease in time. That is the case if the stalls within some interval of one ttl add up to
+// more than limits.LongStall, a third of the ttl.
 func Stalled(r *executor.Result) bool {
 	p := &r.Params
 	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {

@@ -24,18 +24,21 @@ type tally struct {
 	mu sync.Mutex
 	// samples has the measured times, in the order in which they were added.
 	samples []time.Duration
-	// stuck counts the operations that did not end in time, and so gave no sample. A cell with any
-	// stuck operation reports no quantiles, because leaving out the slowest operations would make
-	// every quantile too low.
+	// The field "stuck" counts the operations, such as acquires, for which the benchmark gave up
+	// waiting. They gave no sample. They were also the slowest operations, so quantiles of the
+	// remaining samples would be too low. A cell with any stuck operation therefore reports no
+	// quantiles.
 	stuck int
-	// limit is how long the benchmark waited for the latest stuck operation.
+	// The field "limit" is how long the benchmark waited for a stuck operation before it gave up. If
+	// several were stuck, it is the limit of the one that was recorded last.
 	limit time.Duration
 	// overlaps counts the times that two clients held a lock at once.
 	overlaps int
 	// unchecked is the reason why mutual exclusion could not be checked, or "" if it could.
 	unchecked string
-	// piped reports that the subject is a program that does not time its own calls. The samples
-	// then include the time that messages spend in the pipe to the program.
+	// The field "piped" is set if the subject is a program that does not time its own calls.
+	// Lockproof sends each call to the program through a pipe, and must then time the call from its
+	// own end. So the samples include the time that messages spend in that pipe.
 	piped bool
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
@@ -80,8 +83,9 @@ func (t *tally) count() (n int) {
 	return n
 }
 
-// check checks the history of the given locks for mutual exclusion, and records the outcome in t.
-// It returns the number of violations that it found. All acquisitions of the locks must have ended.
+// The method "check" tests the history of the given locks for mutual exclusion, and records the
+// outcome in t. It returns the number of overlaps that it found. No client may still hold or wait
+// for any of the locks.
 func (t *tally) check(s *session, locks ...string) (overlaps int) {
 	p := s.CheckExclusion(locks...)
 	t.update(func() {
@@ -108,8 +112,9 @@ type window struct {
 // newWindow returns the window for a measurement that begins now, under the background faults f. The
 // argument "target" is the number of samples to take, and "duration" is the time limit.
 func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
-	// If f has a recurring partition, measure for at least one of its periods. Otherwise all samples
-	// could fall between two partitions.
+	// A partition in f recurs, once in PartitionPeriod times its duration. Measure for at least that
+	// long, because otherwise all samples could fall between two partitions. If f has no partition,
+	// size returns 0.
 	least := s.Now() + PartitionPeriod*size(f, fault.Partition)
 	return window{target, least, max(least, s.Now()+duration)}
 }
@@ -120,9 +125,11 @@ func (s *session) open(w window, t *tally) bool {
 }
 
 // The constant "rounds" is the number of consecutive parts into which a cell's samples are split.
-// The median of each part is saved for benchstat, the Go tool that compares benchmark results. That
-// tool needs nearly independent values. Single samples are not independent, because a slow moment of
-// the host affects many of them in a row.
+// The median of each part is saved for benchstat, the Go tool that compares benchmark results.
+//
+// benchstat assumes that its values are independent of each other. Single samples are not, because a
+// slow moment of the host lengthens many of them in a row. Such a moment usually falls within one
+// part, so the medians of the parts are nearly independent.
 const rounds = 10
 
 // roundMedians splits the samples into consecutive parts (see rounds), and returns the median of
@@ -141,9 +148,9 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 // partialRemark is the remark on a cell whose measurement was cut short.
 const partialRemark = "partial"
 
-// addCell adds a cell with the contents of t to the result. The argument "name" says what was timed,
-// such as result.AcquireName. It is "" for a cell that is not meant to have samples. The argument
-// "partial" says that the measurement was cut short.
+// addCell adds a cell with the contents of t to the result. The parameter "name" says what was
+// timed, such as result.AcquireName. It is "" for a cell that has no times, such as one that only
+// counts lost locks. The parameter "partial" says that the measurement was cut short.
 func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...result.Label) {
 	// Leave out a cell that was cut short before it had anything to show.
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
@@ -222,8 +229,9 @@ func curve(cells []result.Cell, key, value string) string {
 			last = c
 		}
 	}
-	// differences(c) returns those labels of c in which "first" and "last" differ, such as "latency
-	// 100ms". It leaves out a label that means no fault, such as "latency 0s".
+	// differences(c) returns, as words, the labels of c whose values differ between the two chosen
+	// cells, such as "latency 100ms". It leaves out a label that means no fault, such as "latency
+	// 0s".
 	differences := func(c result.Cell) (words []string) {
 		for _, l := range c.Labels {
 			if first.Label(l.Key) != last.Label(l.Key) && l.Value != "0s" && l.Value != "0%" {

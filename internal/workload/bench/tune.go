@@ -4,9 +4,13 @@ package bench
 // interval. A short ttl makes failover fast, and a long ttl lets a holder survive a long outage, so
 // the user states limits for both, called the needs.
 //
-// Tune measures a first ttl, predicts from the measurement which ttl meets the needs, measures that
-// ttl, and so on. It then tests the best setting once more, in the final trial. setting.go measures
-// one setting, and advice.go writes the result.
+// Tune measures the lock with one ttl, predicts from the result which ttl meets the needs, measures
+// the lock with that ttl, and so on. It then tests the best setting once more, in the final trial.
+// The setting that Tune recommends to the user, with its failover time and the longest outage that a
+// holder survives, is called the advice.
+//
+// Trials run in rounds: all trials of one round run at the same time. setting.go measures one
+// setting, and advice.go writes the result.
 
 import (
 	"cmp"
@@ -43,7 +47,8 @@ type TuneConfig struct {
 }
 
 // A Use is a way to run a lock, such as directly, in a leader election, or through the lockrun
-// command. Tune measures only the lock itself, and derives the figures for a use from Reserve.
+// command. Tune never runs a use. It measures the lock directly, and subtracts the field Reserve
+// from the longest outage that a holder survived.
 type Use struct {
 	// Name is a noun phrase for the advice, such as "an election".
 	Name string
@@ -69,10 +74,10 @@ const (
 	// maxGuesses is the greatest number of predicted ttls that Tune measures for one renewal
 	// interval.
 	maxGuesses = 4
-	// finalOutages is the number of outages of each kind in the final trial, if the user has set
-	// Needs.Survive. Many are needed, because survival is a matter of chance for a lock with random
-	// retry delays. A lock that fails one outage in five survives all 16 with a probability of only
-	// 3%.
+	// finalOutages is how often the final trial repeats each kind of outage (such as a partition or
+	// a pause) if the user has set Needs.Survive. Many repetitions are needed, because survival is a
+	// matter of chance for a lock with random retry delays. A holder that loses its lock in one
+	// outage out of five survives all 16 with a probability of only 3%.
 	finalOutages = 16
 )
 
@@ -108,8 +113,9 @@ const (
 	// two more attempts if a renewal fails.
 	defaultDivisor = 3
 	// frequentDivisor gives the renewal interval that is tried if the default does not meet the
-	// needs. Renewing even more often would gain little. A holder can at best survive an outage of
-	// the ttl minus the interval, and with this divisor that is already 90% of the ttl.
+	// needs. Renewing even more often would gain little. An outage may begin just before a renewal,
+	// when the lease has the ttl minus one interval left, so a holder cannot be sure to survive a
+	// longer outage than that. With this divisor, that is already 90% of the ttl.
 	frequentDivisor = 10
 	// minRoundTrips is the least number of round trips to the server that must fit into the first
 	// ttl that Tune tries, so that the lock can work on a slow network.
@@ -218,14 +224,17 @@ type tuner struct {
 	// The field "remark" is the text of that remark: result.Advised, result.Nearest or
 	// result.Refuted.
 	remark string
-	// lastRound records for how long the host stalled in the latest round of the final trial. If
-	// that round refutes a setting, the stalls may be to blame.
+	// lastRound records for how long the host stalled in the latest round of the final trial. If a
+	// holder lost its lock or a failover was too slow in that round, the stalls may be to blame
+	// rather than the setting.
 	lastRound tally
 }
 
-// A series is a list of measured settings. The methods checkTTL, predict and guess require that the
-// settings have the same Renewal and are sorted by ttl. tuner.measured does not meet that
-// requirement.
+// A series is a list of measured settings.
+//
+// The methods checkTTL, predict and guess compare one ttl with another. They require that all
+// settings were made with the same Renewal, and are sorted by ttl. So do not call them on
+// tuner.measured, which mixes renewal intervals.
 type series []*setting
 
 func byTTL(a, b *setting) int { return cmp.Compare(a.ttl, b.ttl) }
@@ -249,9 +258,10 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 		if err := m.checkTTL(t.c.Target); err != nil {
 			return err
 		}
-		// Stop early if Tune itself has added r to get more frequent renewals (see frequentDivisor),
-		// but the holder still renews only about three times per ttl. The lock then ignores r, so
-		// further ttls would only repeat the measurements with the default interval.
+		// Some locks ignore the renewal interval that they are given, and always renew after about a
+		// third of the ttl. Suppose that Tune itself has added r, to try a tenth of the ttl, but the
+		// holder's renewals were still at least a quarter of the ttl apart. Then try no further
+		// ttls, because they would only repeat the measurements with the default interval.
 		repeats := !slices.Contains(t.c.Renewals, r) && s.actualRenew() >= s.ttl/(defaultDivisor+1)
 		next := m.guess(t.c, r, s)
 		if next > 0 && len(t.c.TTLs) == 0 && len(m) <= maxGuesses && !repeats {
@@ -261,13 +271,17 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	return nil
 }
 
-// measure measures the setting of target, adds it to t.measured, and returns it. If the setting has
-// been measured before, measure returns the earlier measurement. It is an error if a waiter never
-// got its lock, because the lock then seems to ignore its ttl.
+// The method "measure" measures the lock with the ttl and the renewal interval in target, adds the
+// resulting setting to t.measured, and returns it. If that setting has been measured before, the
+// method returns the earlier measurement.
+//
+// The method returns an error if a holder failed and its waiter never got the lock. The lease should
+// have expired after one ttl, so the lock seems to ignore its ttl.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
-	// If the loop finds no match, it leaves in "known" the setting that was measured last, or nil.
-	// Given such a setting, session.prepare skips the tests that do not depend on the setting.
+	// Look for an earlier measurement of this setting. If there is none, the loop ends with the
+	// variable "known" pointing to the setting that was measured last, or nil if this is the first.
+	// s.prepare below copies from it whether the lock renews its leases, to save testing that again.
 	var known *setting
 	for _, known = range t.measured {
 		if known.ttl == set.ttl && known.renew == set.renew {
@@ -277,8 +291,9 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if t.c.Uses != nil {
 		set.uses = t.c.Uses(set.ttl, set.renew)
 	}
-	// The variable "need" is the outage that the lock must survive in the trials. It is longer than
-	// Needs.Survive, because the advice deducts the margin and the Use.Reserve from what is measured.
+	// The variable "need" is the length of outage that a holder must survive in the trials. The
+	// advice will state a shorter outage than was measured, because it deducts the greatest
+	// Use.Reserve and the safety margin. So add both to Needs.Survive here.
 	var need time.Duration
 	if t.Needs.Survive > 0 {
 		need = withMargin(t.Needs.Survive) + set.reserve()
@@ -292,7 +307,8 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 			return err
 		}
 		defer end()
-		// If clock skew has broken the lock, run extra rounds to find the smallest skew that does so.
+		// The rounds also try a skew between the clients' wall clocks. If a skew has cost a holder
+		// its lock or caused an overlap, run extra rounds to find the smallest skew that does so.
 		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
 			target.progress("ttl %s, round %d", s.TTL, round+1)
 			err = s.runRound(set, s.searchTrials(set, round, need))
@@ -304,7 +320,8 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	if err == nil && set.failovers.stuck > 0 {
 		return nil, fmt.Errorf("there was no failover within %s: %s", duration(set.failovers.limit), ignoresTTL(target))
 	}
-	// Even after an error, keep the setting if its failover time has been measured.
+	// Even after an error, keep the setting if its failover time has been measured, so that the
+	// incomplete result can show it.
 	if err == nil || set.failover >= 0 {
 		t.measured = append(t.measured, set)
 	}
@@ -316,8 +333,9 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 // returns "" if both are confirmed, and otherwise describes the figure that was refuted.
 func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, err error) {
 	target := t.c.with(set.ttl, Renewal{Every: set.renew})
-	// The trial runs the lock itself, and not its uses. A use gives up earlier than the lock does
-	// (see Use.Reserve), so the lock must survive a longer outage than the advice states.
+	// set.survives is the outage that the advice will state, and it must be true of every Use. But
+	// the trial runs the lock directly, and the lock alone survives longer than a Use does. So
+	// lengthen the outage by that difference, which is the greatest Use.Reserve.
 	length := set.survives + set.reserve()
 	rounds := 1
 	if t.Needs.Survive > 0 {
@@ -385,17 +403,21 @@ func (m series) checkTTL(t Target) error {
 		// There is nothing to judge: mutual exclusion has failed, or a failover time is unknown.
 		return nil
 	case first.renews && first.silent && short > 2*first.ttl:
-		// The lock counts as renewing, yet a holder sent at most one request in two ttls. A
-		// failover also took more than two ttls. So the real lease is much longer than the ttl.
+		// An undisturbed holder kept its lock for longer than the ttl, so the lock seemed to renew
+		// its lease. But a holder sent at most one request in two ttls, which is too few for
+		// renewals, and a failover took more than two ttls. So the lease itself must be much longer
+		// than the ttl.
 		evidence = fmt.Sprintf("%s with ttl %s, and a holder needs no renewal in that ttl", duration(short), first.ttl)
 	case long < last.ttl/2 && last.partition().skipped == nil:
-		// Failover is too fast for the ttl. That is evidence only if the holder was cut off by a
-		// partition before it crashed. A crash alone closes the holder's connections, which rightly
-		// frees some kinds of lock at once.
+		// The waiter got the lock after less than half the ttl, so the lease seems too short. That
+		// is evidence only if partitions can be injected, because the holder is then cut off before
+		// it crashes. Otherwise the server sees the holder's connections close, and may rightly free
+		// the lock at once.
 		evidence = fmt.Sprintf("only %s with ttl %s", duration(long), last.ttl)
 	case last.ttl >= 3*first.ttl/2 && long-short < (last.ttl-first.ttl)*2/3:
 		// A longer ttl should lengthen failover by the same amount, but failover grew by less than
-		// two thirds of that. The remaining third is an allowance for noise.
+		// two thirds of that. The remaining third is an allowance for noise. The two ttls must
+		// differ by a factor of at least 1.5, or noise could hide the growth altogether.
 		evidence = fmt.Sprintf("%s with ttl %s and %s with ttl %s", duration(short), first.ttl, duration(long), last.ttl)
 	default:
 		return nil
@@ -445,7 +467,9 @@ func (s *setting) meets(n result.Needs) bool {
 // meets the needs yet.
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
-	// Do not try if the outage that a holder survives is unknown, or if mutual exclusion has failed.
+	// Do not try if no outage was measured (best.survives is negative), because there is then no
+	// figure to improve. Nor try if the lock had an overlap without any fault, which no setting
+	// cures.
 	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()
 }
 
@@ -483,8 +507,9 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 			ttl = nextRoundTTL(ttl)
 		}
 	case last.survives == 0 && len(m) == 1:
-		// The holder survived no outage. The lock may need a fixed time to recover that is longer
-		// than the first ttl, so try a much longer ttl.
+		// Outages were tried, but the advice could not promise that a holder survives any. Perhaps
+		// the lock needs a fixed time to recover from an outage, for example to reconnect, and its
+		// lease expires in that time. So try a much longer ttl.
 		ttl = min(3*max(first.ttl, n.Survive).Round(time.Second), maxTunedTTL)
 	}
 	isNew := ttl > 0 && !slices.ContainsFunc(m, func(s *setting) bool { return s.ttl == ttl })
@@ -513,8 +538,8 @@ func (m series) best(n result.Needs) (best *setting) {
 			// because it fails over soonest.
 			return []time.Duration{0, s.ttl, time.Duration(s.requests)}
 		}
-		// Otherwise prefer the longest survived outage, then the longest ttl, then the fewest
-		// requests.
+		// Otherwise prefer the longest survived outage, then the longest ttl, then the lowest rate
+		// of requests to the server.
 		return []time.Duration{1, -s.survives, -s.ttl, time.Duration(s.requests)}
 	}
 	for _, s := range m {

@@ -6,9 +6,10 @@
 // package interprets the replicas' lines of output and their requests, and decides when replicas
 // start and faults begin. The checker (package linearizability) judges the history afterwards.
 //
-// A unit of work is a line of output, or a request, that matches the user's --work pattern. The
-// lock's requests are the requests that take, renew, poll or release the lock. The first run of an
-// application has no fault, and measures the profile (history.Profile) from which all later probes
+// A unit of work is a line of output, or a request, that matches the user's --work pattern. "The
+// lock's requests" are the requests that take, renew, poll or release the lock, as opposed to those
+// that do the application's work. "The first run" is the run with which the test of an application
+// begins. It has no fault, and measures the profile (history.Profile) from which all later probes
 // take their timing. A set-up error says that the user's command or flags are wrong.
 //
 // A probe's script is the code that starts the replicas and injects the fault. Replica 0 is the

@@ -1,6 +1,7 @@
 package leader
 
-// This file explains why a replica's process has exited with an error.
+// This file decides whether a replica that has exited with an error did so only because another
+// replica held the lock.
 //
 // Such an exit is normally a violation if no fault came before it. But some correct applications do
 // not wait for a lock that is held, and exit with an error instead, as "flock --nonblock" does. The
@@ -32,8 +33,8 @@ type lifetime struct {
 }
 
 // The function "lifetimes" returns the lifetimes of the processes in h, in the order of their
-// starts. It stops reading h at the first fault, because any later failure may be due to that
-// fault. A crash does not count as such a fault.
+// starts. It stops reading h at the first fault other than a crash, because such a fault may make
+// any later process fail. A crash only kills one process, and gives the others no reason to fail.
 func lifetimes(h history.Events) (all []*lifetime) {
 	current := map[int]*lifetime{}
 	for _, e := range h {
@@ -96,8 +97,9 @@ const abortedTransaction = "25P02"
 // rejected none, the result is false.
 func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool {
 	for _, q := range slices.Backward(requests) {
-		// Skip the requests of other processes. Also skip releases, because a process that is already
-		// failing may try to unlock before it exits.
+		// Skip the requests of other processes. Also skip releases. A process that is already
+		// failing may try to unlock before it exits, and the store may reject that too. The rejected
+		// release is then a result of the failure, and would hide its cause.
 		if !l.sent(q) || q.Releases != (wire.Hold{}) {
 			continue
 		}
@@ -107,8 +109,9 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 		isSQL := code != nil && !strings.Contains(q.Op, ".")
 		switch {
 		case !isSQL && q.Outcome() == wire.Refused:
-			// If the rejected request was an attempt at work, the process failed in its work, and not
-			// in taking the lock. The same goes for the SQL errors below.
+			// c.Attempts reports whether q was meant as work. If it was, the process failed in its
+			// work, which is another cause. If not, assume that q asked for the lock. The SQL cases
+			// below call c.Attempts for the same reason.
 			return c.Attempts(q)
 		case !isSQL || code[1] == abortedTransaction:
 			// The request succeeded, or its error merely follows from an earlier error. Look further
@@ -170,25 +173,27 @@ func (c *classifier) failsIfHeld(h history.Events, requests []wire.Request, job 
 			failed = true
 			confirmed = true
 		case c.heldOut(l, all, requests):
-			// The failure is evidence only if another process was at work at that moment. Otherwise l
-			// may have waited for the lock, got it, and then failed for another reason.
+			// A held lock is a possible cause. Count it as the cause only if another process was
+			// still at work when l exited. Otherwise l may have waited until the lock was free, got
+			// it, and then failed for another reason.
 			failed = failed || workedAt(all, l.exit.At)
 		default:
 			return false
 		}
 	}
-	// A job might also fail merely because it cannot run a second time. So a job needs further
-	// evidence that the lock was the cause, which the variable "confirmed" records.
+	// A job needs further evidence, because some jobs simply cannot run twice. For example, c0 runs
+	// a migration, and c1 then fails because the new table exists already. That explanation is ruled
+	// out if the store refused c1 the lock, or if a process that started later succeeded.
 	return failed && (confirmed || !job)
 }
 
-// failsIfHeldLater is like failsIfHeld, but for any run of a job. It is needed because the first
-// run may show no failure. In that run, the second replica may have started after the lock was free
-// again, or may have got the lock after a short wait.
+// failsIfHeldLater is like failsIfHeld, but judges by any run of a job. It is needed because the
+// first run may show no failure even if the job does fail on a held lock. For example, c0 finishes
+// its work and releases the lock while c1 is still starting, so c1 never finds the lock held.
 //
 // A held lock must be able to explain every failure in the run, and at least one failure must
-// clearly be due to the lock. startup is the time from the start of a process to its first unit of
-// work.
+// clearly be due to the lock. The parameter "startup" is the time from the start of a process to its
+// first unit of work.
 func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request, startup time.Duration) bool {
 	all := lifetimes(h)
 	shown := false
@@ -210,16 +215,19 @@ func (c *classifier) failsIfHeldLater(h history.Events, requests []wire.Request,
 // as having lost a race between replicas that start together. The difference matters because failing
 // in such a race, for example to create a table, is a bug that must be reported.
 func (l *lifetime) lostNoRace(all []*lifetime, startup time.Duration) bool {
-	// It was no race if l failed while another process was at work, and one of these is true too:
-	//   - Some process was already at work when l started.
-	//   - l ran for so long that another process, which had worked, exited in the meantime.
+	// Replicas race only while they are starting, before any of them works. So it was no race if l
+	// failed while another process was at work, and one of these is true too:
+	//   - Some process was already at work when l started, so l came too late for a race.
+	//   - Some process that had worked exited while l ran, so l failed long after any race.
 	outlived := func(o *lifetime) bool { return o.firstWork > 0 && l.started < o.exit.At && o.exit.At < l.exit.At }
 	if workedAt(all, l.exit.At) && (workedAt(all, l.started) || slices.ContainsFunc(all, outlived)) {
 		return true
 	}
-	// A job with short work may never meet those conditions: if l starts during the work, the work
-	// is over before l has finished starting up. So assume that there was no race if the work is
-	// short, that is, if a successful process worked for less than twice the start-up time.
+	// A job whose work is short may never meet those conditions. For example, c0 works for 1s, and a
+	// process needs 2s to start. If c1 starts after c0 has begun to work, c0 is done before c1 can
+	// fail. So for such a job, a held lock cannot be told from a race, and the job gets the benefit
+	// of the doubt. Work is short if a successful process worked for less than twice the start-up
+	// time.
 	return slices.ContainsFunc(all, func(o *lifetime) bool {
 		finished := o.firstWork > 0 && o.exit.Phase == history.OK
 		return finished && 2*startup > time.Duration(o.lastWork-o.firstWork)

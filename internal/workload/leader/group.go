@@ -11,9 +11,10 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// lead starts r as the first replica, and waits until it works and so is the leader. If r does not
-// get that far, lead stops the script with the likely reason. It also stops the script if r works
-// without having connected to its proxy, because no network fault could then reach r.
+// The method "lead" starts r as the first replica, and waits until it works and so is the leader. If
+// r does not get that far, the method stops the script with the likely reason. It also stops the
+// script if r works without having connected to its proxy. Network faults are injected by the proxy,
+// so none of them could reach r.
 func (g *group) lead(r *replica.Replica) {
 	// After this many exits without work, the application is taken to be unable to start. A single
 	// exit may be bad luck.
@@ -23,14 +24,15 @@ func (g *group) lead(r *replica.Replica) {
 	works := func() bool {
 		s := r.Status()
 		if job {
-			// The fault must hit the job while it works, and a short job may be over as soon as its
-			// first request is answered. So go on after one unit of work, or even as soon as the job
-			// has sent a request that is meant as work.
+			// The caller injects its fault after this wait, and the fault must hit the job while it
+			// still works. A short job may be over as soon as its first request is answered. So stop
+			// waiting after one unit of work, or even when a request that is meant as work has been
+			// sent and has no reply yet.
 			return s.Units > 0 || g.AttemptsWork()
 		}
-		// Wait for replica.FirstUnits units, or for an exit after some work. The second condition is
-		// for the first run. The profile does not yet say whether the application is a job, and a
-		// short job may exit after fewer units.
+		// A service must do several units, because a single line may match --work by accident. Also
+		// accept an exit after fewer units. In the first run, the variable "job" is false even for a
+		// job, because nothing has been measured yet, and a short job may do only one or two units.
 		return s.Units >= replica.FirstUnits || s.Units > 0 && s.Exits > 0
 	}
 	r.Start()
@@ -55,7 +57,8 @@ func (g *group) lead(r *replica.Replica) {
 }
 
 // standBy starts the given replicas as standbys, and waits until they could take over. A standby can
-// do so once it has asked for the lock, and has run for the time in the profile's Work.Ready.
+// do so once it has asked for the lock, and has run for the measured time that a standby needs to
+// get ready (history.Work.Ready).
 //
 // For a job, standBy does not wait, because the leader would finish its work before the fault is
 // injected. The standbys of a job therefore start at about the same time as the fault.
@@ -94,7 +97,8 @@ func (g *group) awaitWork(replicas ...*replica.Replica) {
 // the time that a replica needs to start and to do a unit of work.
 func (g *group) takeoverLimit() time.Duration {
 	m := g.probe.Profile
-	// The leader may keep the lock until it notices the fault, which may be only at its next
-	// renewal. So allow at least one interval between renewals for the lock to become free.
+	// The lock may become free only when the leader notices the fault and gives the lock up. The
+	// leader may not notice until its next renewal fails. So wait for one interval between renewals,
+	// if that is longer than a lease needs to expire.
 	return max(limits.NewTiming(m, g.lease).Expiry, m.RenewEvery.D()) + m.Work.Startup.D() + m.Work.Every.D()
 }

@@ -45,13 +45,16 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 			continue
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		// q.Lease is the ttl that the request sets. Use it only if the lock's requests can be told
-		// from the others. Otherwise q may be about any key, such as an entry of a cache.
+		// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
+		// for the lock's requests is known. Without a pattern, any request may pass for one of the
+		// lock's, even one that sets the ttl of a cache entry.
 		if c.KnowsLock() {
 			request.TTL = q.Lease
 		}
-		// IsLockRequest would be too narrow here: it rejects units of work, which may also renew the
-		// lease. Skip only background requests, such as pings, which maintain a connection.
+		// Record every request that matches that pattern, even a unit of work, because one request
+		// may both do work and renew the lease. (That is why c.IsLockRequest, which is false for
+		// work, is not used.) Skip only background requests, such as pings, which maintain a
+		// connection.
 		recorded := !q.Background && c.NamesLock(q)
 		if recorded {
 			events = append(events, request)
@@ -63,8 +66,9 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		}
 		switch outcome := q.Outcome(); {
 		case releases.isRelease(q):
-			// In a transaction, a release takes effect only at the commit. Make sure that there is an
-			// OpRequest at the time at which the release took effect.
+			// In a transaction, a release takes effect only at the commit, which is later than the
+			// arrival of q. Give the OpClaim that later time. Then add an OpRequest with the same
+			// time, unless the one above has it, so that every OpClaim has a matching OpRequest.
 			claim.At = int64(q.TookEffect())
 			if !recorded || claim.At != request.At {
 				request.At = claim.At
@@ -78,8 +82,9 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				stated[claim.Lock] = cmp.Or(q.Lease, stated[claim.Lock])
 				claim.TTL = stated[claim.Lock]
 			}
-			// history.Info marks the write as uncertain. A write with TTL 0 gets that mark too, because
-			// the checker would otherwise take it for a release.
+			// The phase history.Info tells the checker to draw no conclusion from the write. Use it
+			// if the write may not have been applied. Also use it if the TTL is 0, because the
+			// checker reads a successful OpClaim with TTL 0 as a release, and q is not a release.
 			if outcome == wire.Unknown || claim.TTL == 0 {
 				claim.Phase = history.Info
 			}
@@ -123,9 +128,12 @@ func processAt(h history.Events, client int, at int64) process {
 	return p
 }
 
-// A releaseFinder finds the requests with which replicas release their lock. A leader may delete
-// other keys and take other locks as part of its work, and those must not be mistaken for the lock.
-// So a key or a native lock counts as the lock only if another replica has asked for it as a standby.
+// A releaseFinder finds the requests with which replicas release their lock.
+//
+// A leader may delete other keys and take other locks as part of its work, and those must not be
+// mistaken for the lock. A standby does no work, so what it asks for is likely to be the lock. A key
+// or a native lock therefore counts as the lock only if another replica has asked for it as a
+// standby.
 type releaseFinder struct {
 	*classifier
 	// history is the probe's history, in which the starts of processes are looked up.
@@ -137,9 +145,9 @@ type releaseFinder struct {
 	held map[process][]wire.Hold
 }
 
-// isRelease reports whether q has released the lock. A release either deletes the lock's record, or
-// gives up the last native lock that f.held lists for its process. isRelease updates f.held, so it
-// must be called for every request, in the order of the log.
+// isRelease reports whether q has released the lock. It has if it deletes the lock's record, or if
+// it gives up a native lock and leaves its process with no entry in f.held. isRelease updates
+// f.held, so it must be called for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false
@@ -147,14 +155,16 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if f.updateHolds(q) {
 		return true
 	}
-	// A deletion that is meant as work (see Classifier.Attempts) is no release.
+	// A deletion that is meant as work, because it matches --work, is no release.
 	if q.Deletes == nil || f.Attempts(q) {
 		return false
 	}
 	// The deletion q is a release if a standby has asked for the deleted record.
 	return f.standbyAsked(q.Client, func(ask wire.Request) bool {
-		// If the lock's requests cannot be told from the others, IsLockRequest accepts nearly
-		// everything but work. Then require more evidence: the store must have refused "ask".
+		// The standby's request, "ask", must be one of the lock's requests. If no pattern for those
+		// is known, IsLockRequest accepts nearly every request that is not work, even a read of a
+		// cache entry. In that case also require that the store refused the request, as it would for
+		// a held lock.
 		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
 	})
@@ -170,8 +180,10 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 	held := f.held[p]
 	if q.Takes != (wire.Hold{}) {
 		if f.isContended(q.Client, q.Takes.Name) {
-			// The new entry replaces earlier entries of the same lock. It is added to them only if the
-			// lock is reentrant (Counted) and has the same owner (a connection or a session).
+			// Add an entry for the native lock that q takes. Normally, remove any earlier entries
+			// with the same name, so that one release frees the lock. Keep them only if the lock is
+			// reentrant (Counted) and the same connection or session (Owner) takes it again, because
+			// each acquire then needs its own release.
 			replaced := func(h wire.Hold) bool { return h.Name == q.Takes.Name && (h.Owner != q.Takes.Owner || !h.Counted) }
 			f.held[p] = append(slices.DeleteFunc(held, replaced), q.Takes)
 		}
@@ -197,9 +209,10 @@ func (f *releaseFinder) updateHolds(q wire.Request) bool {
 func (f *releaseFinder) isContended(client int, name string) bool {
 	return f.standbyAsked(client, func(ask wire.Request) bool {
 		if strings.Contains(name, "/") {
-			// The name is a path, as in ZooKeeper and etcd. There each waiter creates a node of its
-			// own in the lock's directory. So accept a request for any node in that directory, or a
-			// request that mentions this path.
+			// The name is a path, as in ZooKeeper and etcd. There each client creates a node of its
+			// own in the lock's directory, such as /lock/0001 and /lock/0002, so a standby does not
+			// take the same name as the leader. Accept a request that takes any node in that
+			// directory, or one that mentions the leader's node, as a watch does.
 			return path.Dir(ask.Takes.Name) == path.Dir(name) || mentions(ask.Text, name)
 		}
 		return ask.Takes.Name == name
@@ -253,9 +266,10 @@ func mentions(text, name string) bool {
 	return false
 }
 
-// renewalInterval returns the longest gap between a client's requests for the lock while the client
-// worked. The time from the last such request to the end of the work is a gap too. The result is 0
-// if the client sent no such request while it worked.
+// renewalInterval estimates how often a leader renews its lease. It returns the longest gap between
+// two of the given client's lock requests while the client worked. The time from the last such
+// request to the last unit of work is a gap too. The result is 0 if the client sent no lock request
+// while it worked.
 //
 // h has the events that leaseEvents returned. "began" and "last" are the times of the client's first
 // and last unit of work.
@@ -290,9 +304,9 @@ func first(h history.Events, op history.Op, client int) history.Event {
 	return history.Event{}
 }
 
-// standbyTookLock looks in the requests of a run for the first grant to a standby. It returns true
-// if there is such a grant and it came after the fault. If nobody worked after the fault, a true
-// result shows that a standby had the lock and still did not work.
+// standbyTookLock reports whether a standby was granted the lock in the run r, and the first such
+// grant came after the fault. If nobody worked after the fault, the result tells two causes apart:
+// no standby got the lock, or one got it and still did not work.
 func standbyTookLock(r *executor.Result) bool {
 	// A request that sets a ttl (q.Lease) counts as a grant only if the profile says which requests
 	// are the lock's. Otherwise the request may be about any other key.

@@ -22,8 +22,8 @@ import (
 )
 
 // settleTime is how long a replica may go on sending one-time requests, such as those that set up a
-// connection or a schema. The time counts from when the replica first asked for the lock or worked.
-// Any later request is assumed to be one that the replica keeps repeating.
+// connection or a schema. It counts from a leader's first unit of work, or from a standby's first
+// request for the lock. Any later request is assumed to be one that the replica keeps repeating.
 const settleTime = time.Second
 
 // firstRun is the script of the first run. It starts the victim as the leader and the contender as a
@@ -32,8 +32,8 @@ const settleTime = time.Second
 func (g *group) firstRun() {
 	// leastWatch is how long the replicas are watched in any case, so that a short job can finish.
 	const leastWatch = 3 * time.Second
-	// longestWatch limits the wait for a renewal, because a lock that is tied to a connection is
-	// never renewed.
+	// longestWatch limits the wait for a renewal, because one may never come. For example, a lock
+	// that lasts as long as its connection needs no renewals.
 	const longestWatch = 20 * time.Second
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	g.lead(victim)
@@ -45,8 +45,9 @@ func (g *group) firstRun() {
 	// A standby that waits for a lock which is built into the store may never ask again, because
 	// its first request blocks. An advisory lock of PostgreSQL is an example.
 	queued := slices.ContainsFunc(g.Driver().Requests(contender.Index(), 0), isKeptWaiting)
-	// Wait until both replicas have sent one of the lock's requests after settleTime. A standby
-	// that is queued need not send one.
+	// Wait until each replica has sent one of the lock's requests after settleTime has passed, which
+	// shows that the leader renews and the standby polls. A standby that is queued need not poll. Do
+	// not wait if there is no server, or if the leader has exited.
 	g.Until(longestWatch, func() bool {
 		waits := queued || contender.Status().Asked > since
 		steady := waits && victim.Status().Asked > since
@@ -61,16 +62,18 @@ func (g *group) firstRun() {
 				"give it something to do with --load, or check --work"+replica.EnvironmentNote))
 		}
 	}
-	// If the standby has worked too, the replicas may be taking turns and have no leader. Wait for
-	// the victim to work again, because takesTurns recognizes that case only after the work has
-	// changed hands twice.
+	// If the contender has worked too, there may be no leader at all: the replicas may share the
+	// work by taking turns. The function takesTurns looks for that after the run. It needs to see
+	// the work pass from the victim to the contender and back, so wait for the victim to work again.
 	if contender.Status().Units > 0 && !exited() {
 		g.Until(longestWatch, g.Progressed(victim))
 	}
 	if exited() {
 		// The application may be a job. Keep the victim from restarting, and see what the contender
-		// does with a free lock. Wait until the contender works or has exited twice. One exit is
-		// not enough, because its current process may have found the lock still held.
+		// does with a free lock. Wait until the contender works or has exited twice more. Its
+		// current process may have asked while the lock was still held, and may exit for that
+		// reason. Only the process that is started after that exit is sure to ask after the victim
+		// has gone.
 		g.Kill(victim)
 		before := contender.Status().Exits
 		g.Until(replica.FirstStartLimit, func() bool { return contender.Status().Units > 0 || contender.Status().Exits > before+1 })
@@ -102,8 +105,9 @@ func firstWork(h history.Events) (began, last int64, every history.Duration) {
 // measure fills in g.probe.Profile from r, the result of the first run. It returns a set-up error
 // if the run shows a mistake in the user's command or flags.
 //
-// measure also changes r.History: it removes the units of work that turn out not to be work, such
-// as the lock's requests.
+// The method also changes r.History. During the run, some requests may have been recorded as units
+// of work that now turn out to be the lock's requests, or to have been rolled back. It removes
+// those.
 func (g *group) measure(r *executor.Result) error {
 	c := g.requests
 	m := &g.probe.Profile
@@ -114,9 +118,9 @@ func (g *group) measure(r *executor.Result) error {
 	g.measureLock(r)
 	r.History = c.withoutFalseWork(r.History, r.Requests)
 	began, last, every := firstWork(r.History)
-	// A unit of work may be recorded up to WorkSlack late. If the time from the first unit to the
-	// last is not much longer than WorkSlack, the checker could never be sure that two replicas
-	// overlapped.
+	// A unit of work may be recorded up to WorkSlack late, so the checker cannot trust an overlap
+	// that is not longer than that. Two replicas cannot overlap for longer than one of them works.
+	// So if the work is not much longer than WorkSlack, even a broken lock would pass every probe.
 	if time.Duration(last-began) <= 2*limits.WorkSlack {
 		return g.Failure(victim, "the program works only for an instant, in which no overlap could show; "+
 			"--work must match at its beginning and at its end, at least 0.2s apart")
@@ -133,8 +137,9 @@ func (g *group) measure(r *executor.Result) error {
 	work.AmbiguousWork = g.Secrets().String(c.Learned())
 	work.FailsIfHeld = c.failsIfHeld(r.History, r.Requests, work.Job)
 
-	// Find the classes of requests that the leader keeps sending, and those that a standby keeps
-	// sending. Later probes aim their faults only at requests of these classes.
+	// Find out whether the leader keeps sending the lock's requests, other requests, or both, and
+	// the same for a standby. Later probes aim faults only at such requests, because a fault that
+	// waits for a request which never comes would not fire.
 	if work.Job {
 		work.Leader = c.traffic(r.Requests, victim.Index(), time.Duration(began)+2*limits.WorkSlack, exit.Time())
 	} else {
@@ -145,7 +150,8 @@ func (g *group) measure(r *executor.Result) error {
 	case contender.Status().Asked == 0 && !succeeds:
 		return g.Failure(contender, replica.NeverAsksMessage)
 	case work.Job && !succeeds:
-		// The second replica found nothing left to do, as after a migration.
+		// The contender never worked, although the victim had finished. So the job is done only
+		// once, as a migration is. Work.Once records that, as the time that the work took.
 		work.Once = history.Duration(last - began)
 	case !work.Job && succeeds:
 		// Two replicas of a service have worked without a fault. Unless a mistake in the set-up
@@ -156,9 +162,9 @@ func (g *group) measure(r *executor.Result) error {
 }
 
 // measureLock finds the pattern that matches the lock's requests, and the length of the lease, and
-// stores both in g.probe.Profile. It also gives the pattern to g.requests. The length is the expiry
-// that the requests ask for, as in SET NX PX 5000. If they ask for none, the length is what the
-// user declared with --ttl, or 0.
+// stores both in g.probe.Profile. It also gives the pattern to the classifier g.requests. The length
+// of the lease is the expiry that the lock's requests ask for, such as 5000ms in Redis's "SET key
+// value NX PX 5000". If they ask for none, it is what the user declared with --ttl, or 0.
 func (g *group) measureLock(r *executor.Result) {
 	c := g.requests
 	m := &g.probe.Profile
@@ -166,12 +172,13 @@ func (g *group) measureLock(r *executor.Result) {
 	// Drop the units of work, and the requests that only maintain a connection, such as pings.
 	// IsLockRequest is true for all other requests, because the lock's pattern is not known yet.
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q wire.Request) bool { return !c.IsLockRequest(q) })
-	// Select the standby's requests. In a service, the most frequent of them should be the lock's
-	// requests.
+	// Select the standby's requests, from which lockPattern guesses the lock's name. The standby of
+	// a service does little but poll the lock, so its most frequent request should contain that
+	// name.
 	polls := slices.DeleteFunc(slices.Clone(requests), func(q wire.Request) bool {
-		// For a job, keep only the requests that ask for an expiry and were sent before the
-		// leader's work ended. The most frequent request would otherwise mislead: a job's standby
-		// may exit and repeat all its start-up requests, and may later run the job itself.
+		// The standby of a job sends many other requests. It may exit, be restarted and repeat its
+		// start-up requests, and it may later run the job itself. So for a job, keep only the
+		// requests that ask for an expiry and were sent before the leader's work ended.
 		incidental := m.Work.Job && (q.Lease == 0 || int64(q.Sent) > last)
 		return q.Client != script.Contender || incidental
 	})
@@ -182,8 +189,10 @@ func (g *group) measureLock(r *executor.Result) {
 	// Take the length of the lease from the last of the leader's lock requests that asks for an
 	// expiry.
 	for _, q := range requests {
-		// If no pattern was found, q may set the expiry of a key that is not the lock. In that
-		// case, trust q only if the standby has also sent the same operation with an expiry.
+		// If no pattern was found, NamesLock is true for every request, even one that sets the
+		// expiry of a cache entry. A standby would not write such an entry, but would ask for the
+		// lock. So in that case, use q only if the standby has sent the same operation, also with an
+		// expiry.
 		polled := slices.ContainsFunc(polls, func(poll wire.Request) bool { return poll.Lease > 0 && poll.Op == q.Op })
 		ofLock := c.NamesLock(q) && (polled || m.Work.LockRequests != "")
 		if q.Client == script.Victim && q.Lease > 0 && ofLock {
@@ -197,9 +206,9 @@ func (g *group) measureLock(r *executor.Result) {
 // advisory lock of PostgreSQL, or a named lock of MySQL.
 var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RELEASE|IS)_\w*LOCKS?\b)`)
 
-// lockPattern returns a regular expression that matches the lock's requests, with any secret
-// masked. "requests" has the requests of both replicas, without their work. "polls" has the
-// standby's part of them.
+// lockPattern returns a regular expression that matches the lock's requests, with any secret masked.
+// The parameter "requests" has the requests of both replicas, other than work. The parameter "polls"
+// has those of them with which the standby may have asked for the lock.
 //
 // The result is "" if no pattern is found. Every request other than work then counts as one of the
 // lock's requests.
@@ -236,7 +245,8 @@ func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 				counts[word] += len(polls)
 			}
 			candidate := led[word] && isName.MatchString(word)
-			// A word must be sent several times, unless its request asks for a lease.
+			// A single mention may come from a start-up request, so require several. One is enough
+			// if the request asks for a lease, because such a request is likely to be for the lock.
 			often := q.Lease > 0 || counts[word] >= replica.FirstUnits
 			if candidate && often && counts[word] > counts[name] {
 				name = word
@@ -280,7 +290,8 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 		}
 		isSeparator := func(c rune) bool { return strings.ContainsRune(` ='",`, c) }
 		if host != "" && slices.Contains(strings.FieldsFunc(q.Text, isSeparator), host) {
-			// Failing that, take the host's name for the identity, since the request contains it.
+			// Many applications use the host's name as their identity. So if a request contains that
+			// name, and no identity has been found yet, take the name for the identity.
 			identities[q.Client] = cmp.Or(identities[q.Client], host)
 		}
 	}
@@ -289,10 +300,10 @@ func (g *group) explainTwoWorkers(r *executor.Result) error {
 			"give each its own with {name}", identities[0])
 	}
 
-	// Count each kind of work (see kindOfWork) for each replica. Two replicas that really worked
-	// would print the same kinds of lines. If one replica repeats a kind that the other never
-	// prints, only one of them is the leader. For example, --work may match both "leading" and "not
-	// leading".
+	// See whether --work also matches something that a standby does. For example, the leader prints
+	// "leading", and the standby prints "not leading". Two replicas that really worked would print
+	// the same kinds of lines (see kindOfWork). So count each kind for each replica, and report the
+	// mistake if one replica repeats a kind that the other never prints.
 	kinds := map[string]*[2]int{}
 	for _, e := range r.History {
 		if kind := kindOfWork(e); e.Op == history.OpWork {
