@@ -29,8 +29,9 @@ type Acquisition struct {
 	status Status
 	// persist is set if a failed acquire is to be repeated; see Persist.
 	persist bool
-	// client is the process that made the acquire, and that makes the later calls. The field does
-	// not change when that process crashes and is restarted. It is nil until the acquire begins.
+	// client is the life of the client (one process, from its start to its crash) in which the
+	// acquire was made. It is nil until the acquire begins. A restart after a crash creates a new
+	// call.Client, but this field keeps the old one, because only the old one had the lease.
 	client *call.Client
 	// thread records the calls in the history. It is nil until the acquire begins.
 	thread *call.Thread
@@ -45,8 +46,8 @@ type Acquisition struct {
 // An AcquisitionState says how far an Acquisition has got.
 type AcquisitionState int
 
-// The states, in the order in which an Acquisition passes through them. The only way back is
-// Persist, which returns a failed acquire from Done to Waiting.
+// An Acquisition moves through these states from top to bottom, and may skip some. It moves back in
+// only one case: the method Persist restarts a failed acquire, from Done to Waiting.
 const (
 	// Waiting means that the acquire has not returned, or that it has failed and the client is
 	// going to try again.
@@ -97,9 +98,11 @@ type Status struct {
 	// Unreleased reports that the release failed with an error other than lock.ErrLost. The client
 	// may then still hold the lock, and can repeat the release with history.OpRepeat.
 	Unreleased bool
-	// Renewable reports that the holder can renew the lease by an explicit call.
+	// Renewable reports that the holder can renew the lease by an explicit call. It is set when the
+	// lock is granted, and cleared if such a call turns out to be unsupported.
 	Renewable bool
-	// Closable reports that the client has a Close method. It is set when the lock is granted.
+	// Closable reports that the client's instance of the lock library has a Close method
+	// (subject.Closer). It is set when the lock is granted.
 	Closable bool
 }
 
@@ -115,8 +118,10 @@ func (d *Driver) Acquire(client int, name string) *Acquisition {
 	return a
 }
 
-// Start is like Acquire, but uses the given options. The client tries again only if a blocking
-// acquire fails with lock.ErrHeld. Any other error ends the Acquisition.
+// Start is like Acquire, but uses the given options, and an error normally ends the Acquisition.
+//
+// The exception is lock.ErrHeld from an acquire that is not a try. Some libraries return that error
+// after waiting for a limited time, so the client tries again in order to keep waiting.
 func (d *Driver) Start(client int, name string, o subject.Options) *Acquisition {
 	a := &Acquisition{d: d, options: o, status: Status{Client: client, Lock: name, Shared: o.Shared}}
 	d.Once(client, a.acquire)
@@ -166,8 +171,8 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	// attempt. If there is to be no further attempt, it sets the state to Done.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
-			// Some libraries wait only for a limited time, and then report that the lock is held. A
-			// user who wants to block would call such a library again.
+			// "limited" means that the library has waited only for a limited time, and has then
+			// reported that the lock is held. A user who wants to block would call it again.
 			limited := !a.options.Try && errors.Is(err, lock.ErrHeld)
 			again = (a.persist || limited) && ctx.Err() == nil
 			if !s.Canceled {
@@ -192,12 +197,14 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 }
 
 // attempt calls the lock's acquire once, and moves to the state Holding if the lock is granted. If
-// the generator cancels the attempt, the function "stop" is called to prevent further attempts.
+// the generator cancels this attempt, the parameter "stop" is called too. That function must
+// prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
-	// "earlier" is the start of the first attempt, or 0 if this attempt is the first.
+	// Status.Asked must remain the start of the first attempt. The variable "earlier" saves that
+	// time, and is 0 if this attempt is the first.
 	var earlier time.Duration
-	// "began" is called when the lock's acquire begins. It makes the acquire cancelable through
-	// a.cancel.
+	// Thread.Do calls this function when the acquire begins, and passes a function that cancels the
+	// acquire. Store that in a.cancel, where the method Cancel finds it.
 	began := func(giveUp func()) {
 		cancel := func() {
 			giveUp()
@@ -209,7 +216,8 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		a.cancel = cancel
 		a.status.Asked = cmp.Or(earlier, a.d.Now())
 		a.mu.Unlock()
-		// The generator may have called Cancel before the acquire began.
+		// If the generator called Cancel before a.cancel was set, that call could not cancel the
+		// acquire. So cancel it now.
 		if canceled {
 			cancel()
 		}
@@ -283,8 +291,9 @@ func (a *Acquisition) Wait(limit time.Duration) bool { return a.d.Until(limit, a
 // expired nor been reported lost. If the subject is a program, the answer rests on the program's
 // last report.
 //
-// Valid reads the lease itself. Status.Valid shows only what the history has recorded so far, and
-// so may lag behind.
+// Valid reads the lease itself, whereas Status.Valid shows only what the history has recorded. An
+// expiry or a loss may be recorded some time after it happens, so Status.Valid may still be true
+// when Valid already returns false.
 func (a *Acquisition) Valid() bool {
 	g := a.Grant()
 	if g == nil || g.Lease().Lost().Err() != nil || a.client.Crashed() {
@@ -457,9 +466,10 @@ func (s *Status) returned(made call.Invocation, err error) {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		// ErrUnsupported means that the library cannot renew a lease, which is not a failure. An
-		// adapter written in Go always declares that it can renew, because it must declare its
-		// abilities before it has seen a lease.
+		// ErrUnsupported means that the library cannot renew a lease. That is not a failure, even
+		// though s.Renewable was set. An adapter written in Go must declare its abilities before it
+		// has seen a lease, so it always declares that it can renew. Only this error shows that it
+		// cannot.
 		if errors.Is(err, errors.ErrUnsupported) {
 			s.Renewable = false
 			err = nil

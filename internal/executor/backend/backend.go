@@ -14,8 +14,9 @@
 // This package has the backends that need no SDK (the Go client library of a server): [Memory],
 // [File], [None] and [Server]. The others are in the module internal/servers.
 //
-// [Find] looks up a backend by name, in a list of Kinds that the caller supplies. Package locktest
-// has no such list, and uses package backend/linked instead.
+// [Find] looks up a backend by name, in a list of Kinds that the caller supplies. Package locktest,
+// which runs in a user's Go tests, cannot know which backends the user has imported. So it looks
+// them up through package backend/linked instead.
 package backend
 
 import (
@@ -40,9 +41,10 @@ type Kind struct {
 	// Faults lists faults that can be injected on this backend, in the syntax of the flag --faults. An
 	// empty string stands for the default list, [LibraryFaults].
 	//
-	// The list must have every network fault and failover that the backend supports. It may omit other
-	// faults, because package world works out whether those are possible. For example, a backend that
-	// lists partitions has proxies, so every fault that needs only a proxy works too.
+	// The list need not be complete. The function world.Lacks, which works out what a run can
+	// inject, looks for only two entries. If "partition" is listed, the backend has a network, so
+	// each client gets a proxy and the faults that need a proxy are possible. If a failover of the
+	// store is listed, the backend supports Faults.Failover.
 	Faults string
 	// NoStore means that the backend's Connections have no Store. Such a backend can be used only
 	// by subjects that connect by themselves, such as client libraries and programs.
@@ -56,13 +58,13 @@ type Kind struct {
 	OneRecord bool
 	// Protocol is the server's wire protocol: [HTTP], [NATS], [TLS], or empty for any other.
 	//
-	// If a subject connects by itself, two kinds of fault depend on the protocol. The proxy can
-	// duplicate a request only in HTTP and NATS. It can refuse a request in the server's place only in
-	// HTTP.
+	// The protocol matters if a subject connects by itself, because some faults then need a proxy
+	// that understands the subject's requests. The proxy can deliver a request twice only in HTTP
+	// and NATS. It can answer a request with a refusal, as if from the server, only in HTTP.
 	Protocol live.Protocol
 	// Attach returns a Store for a client that runs in a child process, and a function that closes
-	// the connection. The parent process has already opened the backend, and s says where to find
-	// it. Attach is nil if the backend does not support clients in child processes.
+	// the connection. The parent process has already opened the backend, and the parameter s says
+	// where to find it. Attach is nil if the backend does not support clients in child processes.
 	Attach func(ctx context.Context, s subject.Server, o Options) (store lock.Store, hangUp func(), err error)
 	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
 	// Faults.Start. If Restarts is nil, the server cannot be restarted.
@@ -93,9 +95,10 @@ type Options struct {
 	// PingEvery is the interval at which a client checks that its connection is alive. An attempt
 	// to connect times out after twice this interval. Zero means 500 ms.
 	PingEvery time.Duration
-	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server then
-	// runs more slowly, under the library libfaketime. If the clock cannot be set on this host,
-	// Open still succeeds, and Faults.Clock returns the error.
+	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server is
+	// then started with libfaketime, a C library that changes the time that a process sees, and
+	// runs more slowly. If the clock cannot be set on this host, Open still succeeds, and
+	// Faults.Clock returns an error.
 	ClockFaults bool
 }
 
@@ -124,13 +127,16 @@ type Connection struct {
 	Store lock.Store
 	// Access contains the credentials for a client library that connects by itself.
 	Access subject.Credentials
-	// Baseline lets a benchmark measure a bare write, which no lock on this store can beat. It
-	// creates a record under the given key, which must not exist yet. The returned Swap updates
-	// that record through the store's client library, on the same connection as Store. Baseline is
-	// nil if Kind.NoStore is set.
+	// Baseline lets a benchmark time a single write to the store, made without any lock library. An
+	// acquire needs at least one write, so the benchmark compares acquires with that time.
 	//
-	// If clients can watch the store for changes, the record is outside the namespace of the locks.
-	// Inside that namespace, each write would be slowed by notifying the watching clients.
+	// Baseline creates a record under the given key, which must not exist yet. The returned Swap
+	// updates that record through the store's client library, on the same connection as Store.
+	// Baseline is nil if Kind.NoStore is set.
+	//
+	// In some stores, a waiting client watches the locks' namespace, and the store notifies it of
+	// each write there. Those notifications would slow the timed writes, so such a store keeps the
+	// record outside that namespace.
 	Baseline func(ctx context.Context, key string) (Swap, error)
 	// Close closes the connection. Calls in progress return an error.
 	Close func()
@@ -149,17 +155,17 @@ type Faults struct {
 	// Failover stops the primary server of a cluster, so that another member takes over. It returns a
 	// function that starts the stopped server again.
 	Failover func() (restore func() error, err error)
-	// LoseWrites disconnects the store's secondary server from its primary, which goes on
-	// acknowledging writes. It returns a function that the caller must call later. That function makes
-	// the secondary the new primary, so the writes since the disconnection are lost. The function then
-	// restores a healthy pair of servers.
+	// LoseWrites makes a pair of servers lose writes, in two steps. LoseWrites itself disconnects
+	// the secondary server from the primary, which goes on acknowledging writes. Later, the caller
+	// must call the returned function. It promotes the secondary to primary, so that all writes
+	// since the disconnection are lost, and then restores a healthy pair of servers.
 	LoseWrites func() (failover func() error, err error)
 	// Lag delays the writes on their way from the store's primary server to a secondary, which
 	// stays connected. The argument d is the delay, and 0 removes the delay.
 	Lag func(d time.Duration) error
 	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
-	// time to confirm the change. Clock works only if Options.ClockFaults was set and Open started
-	// the server.
+	// time to confirm the change. Clock works only if Options.ClockFaults was set, and if Kind.Open
+	// started the server instead of finding one that was already running.
 	//
 	// If the clock cannot be set on this host, the error says how to make that possible, and wraps
 	// errors.ErrUnsupported.

@@ -34,8 +34,9 @@ func openFile(_ context.Context, o Options) (Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Connection.Baseline gives benchmarks a bare write to compare a lock with. Those writes get a
-	// directory of their own, so that clients that watch the locks do not slow them down.
+	// A benchmark times single writes through Connection.Baseline. Give those writes a directory of
+	// their own. Waiting clients watch the directory of the locks, and notifying them of each write
+	// would distort the times.
 	locks := filepath.Join(temp.Path(), "locks")
 	baseline := filepath.Join(temp.Path(), "baseline")
 	for _, dir := range []string{locks, baseline} {

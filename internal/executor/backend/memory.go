@@ -13,23 +13,24 @@ func Memory() Kind {
 	return Kind{Name: "memory", Summary: "a store in this process, in real time", Faults: InProcessFaults, Open: openMemory}
 }
 
-// openMemory implements Kind.Open. All clients call the same Store directly. Without a network
-// there are no proxies. Instead, the live world wraps each client's Store, and the wrapper injects
-// lost requests and replies.
+// openMemory implements Kind.Open. All clients share one Store, which they call directly. There is
+// no network, and so no proxy to inject faults. Instead, package world puts a wrapper around each
+// client's Store, and the wrapper injects faults such as lost requests and replies.
 func openMemory(_ context.Context, o Options) (Instance, error) {
 	if err := o.RejectExpiry("memory"); err != nil {
 		return nil, err
 	}
-	// Connection.Baseline lets a benchmark time a bare write. Those writes go to a separate store, so
-	// that clients that watch the locks do not slow them down.
+	// A benchmark times single writes through Connection.Baseline. Give those writes a store of
+	// their own, so that they are not slowed by the clients that wait for changes in the store of
+	// the locks.
 	c := Connection{Store: memory.New(), Baseline: storeBaseline(memory.New()), Close: func() {}}
 	dial := func(context.Context, string) (*Connection, error) { return new(c), nil }
 	return &Servers{Description: "in-process memory store", Dial: dial}, nil
 }
 
-// storeBaseline returns a value for Connection.Baseline, with which a benchmark times a bare
-// conditional write. Other backends make that write through their client library. This store has no
-// such library, so the write is a call of its CompareAndSwap.
+// storeBaseline returns a value for Connection.Baseline, with which a benchmark times a single
+// conditional write. The write is a call of store.CompareAndSwap. This is for the memory and file
+// backends, which have no client library through which to write more directly.
 func storeBaseline(store lock.Store) func(context.Context, string) (Swap, error) {
 	return func(ctx context.Context, key string) (Swap, error) {
 		revision, err := store.CompareAndSwap(ctx, key, "", []byte("{}"))

@@ -16,8 +16,9 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// LibraryFaults is the value of Kind.Faults for a server of which only the address is known. It
-// lists crashes, and the faults that a proxy can cause without parsing the server's protocol.
+// LibraryFaults is the default for Kind.Faults. It lists crashes, and the faults that a proxy can
+// cause without parsing the server's protocol. So it suits any server, even one of which only the
+// address is known.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
 // TCPPrefix begins the name of a backend that is given as a list of addresses, in the form
@@ -99,16 +100,17 @@ func checkAddresses(addresses []string) error {
 }
 
 // Servers implements Instance for a backend whose clients all use the same addresses. Each method
-// is defined by one of the fields.
+// returns or calls one of the fields.
 type Servers struct {
 	// Description is the result of Describe.
 	Description string
 	// HostPorts has the address of each server that a client talks to. It is empty if the backend
 	// has no network.
 	HostPorts []string
-	// Directory is set if the backend keeps its locks in files and has no server. It is the
-	// directory for those files. Each live world (see package world) creates a subdirectory in it,
-	// and the clients of that world share the subdirectory.
+	// Directory is the directory for the files of a backend that keeps its locks in files and has
+	// no server. It is empty for other backends. If the subject opens the files by itself, package
+	// world gives the clients a subdirectory, so that runs that take place side by side do not
+	// block each other.
 	Directory string
 	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
 	Dial func(ctx context.Context, via string) (*Connection, error)

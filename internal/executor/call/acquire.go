@@ -35,14 +35,16 @@ type acquireCall struct {
 	requests *requestCounter
 	// asked is the true time at which the call began.
 	asked time.Duration
-	// deadline is the time on the client's clock at which the wait limit is reached. It has no
-	// meaning if the call has no wait limit.
+	// deadline is the time on the client's clock at which the call has waited for
+	// options.WaitLimit. It has no meaning if that option is not set, and is unrelated to the
+	// deadline of a lease.
 	deadline time.Duration
-	// cleanup cancels ctx. If allowGivingUp has started a timer, cleanup also waits for the timer's
-	// goroutine.
+	// cleanup cancels ctx. If the call has a time limit, a goroutine waits for that limit (see
+	// allowGivingUp), and cleanup also waits for that goroutine to end.
 	cleanup func()
 
-	// gaveUp is set once the history shows that the caller gave up. It is guarded by Client.mu.
+	// gaveUp is set once the history has an OpGiveUp event, which says that the caller no longer
+	// wants the lock. It is guarded by Client.mu.
 	gaveUp bool
 	// ended is set once the lock has answered the acquire. It is guarded by Client.mu.
 	ended bool
@@ -64,8 +66,8 @@ func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error
 	return g, err
 }
 
-// callDo passes the function body to the locker's Do method, which acquires the lock, calls body,
-// and releases the lock. The history shows an ordinary acquire and an ordinary release.
+// callDo calls the locker's Do method, which acquires the lock, runs the function "body", and
+// releases the lock. The history shows an ordinary acquire and an ordinary release.
 func (a *acquireCall) callDo(body func(*Grant)) error {
 	var g *Grant
 	released := false
@@ -99,9 +101,9 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	// If the subject is a paused program, wait here until it runs again; Refresh blocks for that
-	// long. Otherwise the release below would be recorded during the pause, when the program cannot
-	// yet have begun the downgrade.
+	// A paused program cannot begin a downgrade, so the release below must not be recorded during a
+	// pause. Refresh asks the program about its lease, and so blocks until the program runs again.
+	// It does nothing for other subjects.
 	_ = g.Refresh(ctx)
 	if !g.beginRelease(g.event.Process) {
 		return nil, ErrReleasedByClose
@@ -166,8 +168,9 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 	return a
 }
 
-// allowGivingUp sets a.ctx and a.cleanup, and arranges for the caller to give up on the acquire in
-// the ways that s asks for. To give up is to record an OpGiveUp event and, usually, to cancel a.ctx.
+// allowGivingUp sets a.ctx and a.cleanup, and lets the caller give up on the acquire in the ways
+// that s asks for: at any time through s.Began, or after a time limit. Giving up records an
+// OpGiveUp event. It also cancels a.ctx, except in two cases that are explained below.
 func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
@@ -181,10 +184,11 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 			cancel()
 		})
 	}
-	// A timer gives up after s.WaitLimit or s.GiveUpAfter.
+	// The time limit, if any, is enforced by a timer that is started below.
 	after := cmp.Or(s.WaitLimit, s.GiveUpAfter)
-	// The timer must not cancel a call with a Body. The locker's Do method uses a.ctx for the whole
-	// hold, so canceling a.ctx would end the lease while Body runs.
+	// The timer must not cancel a call that has s.Body. The locker's Do method uses a.ctx for the
+	// whole hold. If the lock was granted in time, canceling a.ctx would end the lease while s.Body
+	// runs.
 	cancels := s.Body == nil
 	if after == 0 {
 		return
@@ -202,8 +206,9 @@ func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 			return // the call has returned or was canceled
 		}
 		giveUp()
-		// At a wait limit, the lock should return by itself. Not every lock supports wait limits, so
-		// cancel the call if it has not returned after a further RequestTimeout.
+		// If the lock was given a WaitLimit, it should now return by itself, so do not cancel the
+		// call yet. But a lock may ignore that option. So cancel the call if it has still not
+		// returned after the timeout of one request.
 		if cancels && (a.options.WaitLimit == 0 || c.rt.Sleep(ctx, c.env.Settings.RequestTimeout) == nil) {
 			cancel()
 		}
@@ -229,19 +234,21 @@ func (a *acquireCall) giveUp(at time.Duration) {
 	a.t.c.run.addAt(at, e)
 }
 
-// recordWaitLimit is called when an acquire with a wait limit has failed. If the limit has been
+// recordWaitLimit is called when an acquire with a WaitLimit has failed. If that limit has been
 // reached, recordWaitLimit records that the caller gave up. The timer of allowGivingUp would record
-// that too, but may not have fired yet. The argument timedOut says whether the lock's error names
-// the wait limit as the reason. Client.mu must be held.
+// that too, but the lock has its own timer for the same limit, and may have returned first.
+//
+// The argument timedOut says whether the lock's error was lock.ErrWaitLimit. Client.mu must be
+// held.
 func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	c := a.t.c
 	now := c.run.now()
 	if at, over := c.m.ReachedAt(a.deadline, now); over {
 		a.giveUp(at)
 	}
-	// A program measures the limit on its own clock, which may run fast. It may therefore report a
-	// timeout a little early. Accept that timeout if a clock with the greatest allowed drift would
-	// have reached the limit by now.
+	// A program measures the limit on its own clock, which may run fast, and so may report a
+	// timeout a little early. Count that as giving up too, if a clock with the greatest allowed
+	// drift would have reached the limit by now. The drift is in parts per million (PPM).
 	fastPPM := max(c.run.scenario.MaxClockDriftPPM, c.run.scenario.ClockRatePPM)
 	earliest := a.deadline - a.options.WaitLimit*time.Duration(fastPPM)/1_000_000
 	if timedOut && c.run.subject.Program != nil && c.rt.Now() >= earliest {
@@ -284,9 +291,9 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	a.ended = true
 	if !c.dead {
 		g.from = c.run.add(e)
-		// Polls ignore any state of the lease that is older than g.lastPoll. A program wrote its first
-		// report before the grant was recorded here. So leave g.lastPoll unset for a program's lease,
-		// or that report would be ignored.
+		// Leave g.lastPoll at 0 for a program's lease. A poll ignores any state of the lease that
+		// is older than g.lastPoll. The program wrote its first report about the lease before the
+		// grant was recorded here, so with g.lastPoll set to now, that report would be ignored.
 		if _, remote := lease.(subjects.Remote); !remote {
 			g.lastPoll = g.from
 		}
@@ -294,9 +301,10 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	}
 	closed := c.closes != a.closes
 	c.mu.Unlock()
-	// If another goroutine closed the locker during the acquire, the close has released this lease.
-	// But the close records releases only for the grants that it finds in c.grants. It may have
-	// looked before g was added, so record the release here.
+	// If another goroutine closed the locker during the acquire, the close has released this lease
+	// too. The method Thread.close records a release for each grant in c.grants, but may have read
+	// that map before g was added. So record the release here. If Thread.close has recorded it
+	// after all, beginRelease returns false.
 	if closed && g.beginRelease(g.event.Process) {
 		g.recordRelease(history.Info, ByClose, 0)
 		return g
@@ -314,16 +322,18 @@ func (a *acquireCall) failed(err error) {
 	e.Detail = err.Error()
 	e.Refused = a.requests.refused.Load()
 	e.Requests = a.requests.sent()
-	// e.Refused means that the store rejected a request. a.requests does not see the requests of a
-	// program, so look at the program's error instead.
+	// e.Refused means that the store rejected a request for good, as with "permission denied". A
+	// program sends its requests by itself, so a.requests cannot see such a rejection. Rely on the
+	// error that the program returned instead.
 	if c.run.subject.Program != nil {
 		e.Refused = errors.Is(err, lock.ErrRefused)
 	}
 	held, isHeld := errors.AsType[*lock.HeldError](err)
 	if isHeld || lock.Definite(err) {
 		e.Phase = history.Fail
-		// The lock claims that the acquire certainly failed. Tell the checker if the store may
-		// nevertheless have applied a write of this acquire, which may have taken the lock.
+		// The lock claims that the acquire certainly failed, and e.Unsure tells the checker if that
+		// claim is unfounded. For example, c0 writes the lock's record, and the reply is lost.
+		// Unless c0 reads the record again, it cannot know that its write did not take the lock.
 		e.Unsure = a.requests.inDoubt.Load()
 	}
 	if isHeld {

@@ -69,11 +69,12 @@ type Grant struct {
 	// the holder's thread uses it.
 	dataWrites int64
 
-	// This field and those after it are guarded by c.mu.
+	// c.mu guards the embedded struct "hold" and all fields after it.
 	hold
 	renewal renewalState
 	release releaseState
-	// watch controls how the world polls the lease; see startWatch.
+	// watch has the functions that stop and restart the background polling of the lease; see
+	// startWatch.
 	watch world.Watch
 	// inner is the lease that the holder got by acquiring a reentrant lock a second time, or nil.
 	inner subject.Lease
@@ -92,9 +93,9 @@ type hold struct {
 	// lastPoll is the true time at which the lease's state was last read. For a program's lease, it
 	// is the time of the program's report; see leaseSnapshot.at.
 	lastPoll time.Duration
-	// "confirmed" is the last value of subjects.Report.Confirmed that Refresh has recorded. That
-	// value says when a program last asked its library about the lease and was told "valid".
-	// Refresh keeps the value so that it does not record the same answer twice.
+	// "confirmed" is used only for a program's lease. It is the time, on the client's clock, of the
+	// latest query to which the program's lock library answered that the lease is valid.
+	// Grant.Refresh records each such answer, and uses this field to avoid recording one twice.
 	confirmed time.Duration
 	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
 	// again.
@@ -116,15 +117,17 @@ type renewalState struct {
 	manual int
 	// open reports that the history has the invoke of a renewal, but not yet its return.
 	open bool
-	// overlap reports that two renewals have been in progress at once. It is cleared when a renewal
-	// begins while no other is in progress.
+	// overlap reports that two renewals have been in progress at once. The lock does not say which
+	// of them returns first, so their outcomes are recorded as unknown. The flag is cleared when a
+	// renewal begins while no other is in progress.
 	overlap bool
 	// start is the true time at which the first of the running renewals began.
 	start time.Duration
 	// requestsBefore is the count in Grant.requests when the first of the running renewals began.
 	requestsBefore int32
-	// reportedAt is the true time of the latest renewal event in the history. It is used only for a
-	// program's lease.
+	// reportedAt is the true time of the grant's latest renewal event in the history. It is used
+	// only for a program's lease, whose renewal events get the times that the program reports. The
+	// next such event is recorded no earlier than this time, so that the events stay in order.
 	reportedAt time.Duration
 }
 
@@ -138,8 +141,8 @@ type releaseState struct {
 	// process is the process number under which the release is recorded.
 	process int
 	// irregular reports that the release began during a renewal, or after the lease had expired or
-	// been lost. Such a release may need extra requests, so the number of its requests is not
-	// recorded.
+	// been lost. The history normally has the number of requests that a release sent, to show what
+	// a release costs. An irregular release may need extra requests, so that count is left out.
 	irregular bool
 }
 
@@ -150,8 +153,9 @@ type Times struct {
 	Asked, Granted time.Duration
 	// Releasing and Released are the start and the end of the release.
 	Releasing, Released time.Duration
-	// Piped reports that the subject is a program that does not time its own calls. The executor
-	// has then measured the times, so they include the delay of the pipe to the program.
+	// Piped reports that the subject is a program that does not time its own calls. This package
+	// has then measured the times from outside, so they include the time that messages spent in the
+	// pipes to and from the program.
 	Piped bool
 }
 
@@ -167,8 +171,9 @@ func (c *Client) NewThread() *Thread {
 // Env returns the client's index, runtime, clocks and settings. The caller must not modify them.
 func (c *Client) Env() *subject.Env { return &c.env }
 
-// Choose returns a random number in [0, n) that is derived from the run's seed. The number is drawn
-// from the named stream. Drawing from one stream does not change the numbers of another.
+// Choose returns a random number in [0, n) that is derived from the run's seed. The parameter
+// "stream" names the kind of choice. Each name has its own sequence of numbers, so that making more
+// choices of one kind does not change the choices of another.
 func (c *Client) Choose(stream string, n uint64) uint64 { return c.m.Choose(stream, n) }
 
 // Crashed reports whether the client has crashed.
@@ -186,9 +191,9 @@ func (c *Client) Locker() subject.Locker {
 	return c.locker
 }
 
-// Role returns the restrictions on what this client may do in a random run. The locker defines
-// them, and may say, for example, that the client never waits for the lock. The zero Role has no
-// restrictions.
+// Role returns the restrictions on what this client may do in a random run, for example that it
+// never waits for the lock. A locker declares them by implementing subjects.RolePlayer. For any
+// other locker, Role returns the zero Role, which has no restrictions.
 func (c *Client) Role() subjects.Role {
 	if p, ok := c.Locker().(subjects.RolePlayer); ok {
 		return p.Role()
@@ -226,9 +231,9 @@ func (c *Client) liveGrants() []*Grant {
 // forgetIfDone removes g from Client.grants if no more events will be recorded about g. Client.mu
 // must be held.
 func (g *Grant) forgetIfDone() {
-	// A grant is over when its release has returned. An abandoned grant is never released, so it is
-	// over when the lock has reported the lease as lost. Even then, a renewal that is still running
-	// has yet to record its return.
+	// A grant is over when its release has returned. A grant that the holder leaves to expire
+	// (g.abandoned) has no release, and is over when the lock has reported the lease as lost. In
+	// both cases, keep g while a renewal is running, because its return has yet to be recorded.
 	over := g.release.returned || g.abandoned && g.ended
 	if over && g.renewal.running == 0 {
 		delete(g.c.grants, g.lease)

@@ -25,8 +25,8 @@ import (
 // the call.
 func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// Let the caller cancel a call on a grant, and record the cancellation. For an acquire,
-	// allowGivingUp does the same.
+	// If the call is on a grant, give s.Began a function that records an OpCancel event and cancels
+	// the call. An acquire has no grant yet, and calls s.Began in allowGivingUp.
 	if g != nil && s.Began != nil {
 		var cancel func()
 		ctx, cancel = context.WithCancel(ctx)
@@ -53,8 +53,8 @@ func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	case history.OpRead:
 		return nil, g.access(func() { g.read = t.c.run.resource.read(g.event) })
 	case history.OpWrite:
-		// Copy what was read, because the write may reach the resource after the holder's next read
-		// has replaced g.read.
+		// The holder writes back what it last read, plus one. Copy those values now, because the
+		// write may reach the resource only after the holder's next read has replaced g.read.
 		read := g.read
 		return nil, g.access(func() { t.c.run.resource.write(g.event, read) })
 	case history.OpExpire:
@@ -75,9 +75,9 @@ func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	return nil, nil
 }
 
-// callEvent returns an event about g for an operation such as OpExtend or OpCancel. The history
-// assigns those operations to no process, so the event has no process number. It has no fencing
-// token or mode either.
+// callEvent returns an event about g for an operation such as OpExtend or OpCancel. Unlike eventOf,
+// it leaves out the process number, the fencing token and the mode, which the history does not need
+// for those operations.
 func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
@@ -91,8 +91,9 @@ func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 //   - OpDowngrade turns an exclusive lease into a shared one. Only this call returns a grant.
 func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
-	// Skip the reentry if the grant already has an inner lease, because a grant can have only one.
-	// That happens if the caller canceled an earlier reentry which succeeded anyway.
+	// A Grant can keep only one inner lease, so skip the reentry if g has one already. For example,
+	// the caller canceled an earlier reentry and now tries again, but the earlier one succeeded
+	// despite the cancellation.
 	if s.Op == history.OpReenter && g.inner != nil {
 		return nil, nil
 	}
@@ -100,7 +101,7 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 	if s.Shared {
 		e.Mode = history.Shared
 	}
-	// Run.Note keeps this event, and the return below, only if the run is a probe.
+	// Only probes need this event and the return below. In other runs, Client.record drops both.
 	t.c.record(e)
 	var shared *Grant
 	var err error
@@ -117,7 +118,8 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 		shared, err = t.downgrade(ctx, s)
 	}
 
-	// Record what the call did to the hold, and then the return of the call.
+	// The lease may have expired, resumed or been lost during the call. Record that first, and then
+	// the return of the call.
 	g.poll()
 	switch {
 	case err == nil:
@@ -130,7 +132,8 @@ func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
 		e.Phase = history.Info
 		err = nil
 	case s.Op == history.OpRepeat && !errors.Is(err, lock.ErrLost):
-		// As with the first release, any error but ErrLost leaves the outcome unknown.
+		// OpRepeat is a release. A release that fails with ErrLost certainly had no effect, but
+		// after any other error the outcome is unknown.
 		e.Phase = history.Info
 		e.Detail = err.Error()
 	default:

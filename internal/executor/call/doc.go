@@ -2,9 +2,10 @@
 // uses it, so a call is recorded in the same way in a random run, a probe and a benchmark. Begin
 // with [Invocation], which describes a call, and [Thread.Do], which makes it.
 //
-// A [Run] has what all clients share: the history, and the resource that the locks protect. A
-// [Client] is one process, from its start until it crashes, and a [Thread] is one of its
-// goroutines. A successful acquire returns a [Grant].
+// A [Run] has what all clients share: the history, and a resource that holders read and write. The
+// resource stands for whatever the locks protect, such as a database. A [Client] is one process,
+// from its start until it crashes, and a [Thread] is one of its goroutines. A successful acquire
+// returns a [Grant].
 //
 // # Terms
 //
@@ -12,7 +13,9 @@
 //     is its return. The phase of the return is OK if the call succeeded, Fail if the call
 //     certainly had no effect, and Info if the outcome is unknown.
 //   - A process number (history.Event.Process) identifies a sequence of calls that do not overlap.
-//     It belongs to a Thread, and has nothing to do with the processes of the operating system.
+//     Each Thread records its calls under such a number. The number has nothing to do with the
+//     processes of the operating system.
+//   - The checker is package linearizability, which judges the history after the run.
 //   - A hold is the time in which a client believes that it holds the lock. The checker looks for
 //     holds that overlap, so the history must show exactly when each hold ends.
 //   - To poll a grant is to read the state of its lease and to record any change; see hold.go.

@@ -6,18 +6,20 @@ package call
 // events, an expiry need not be final. With some locks an expired lease can become valid again, and
 // the hold then resumes.
 //
-// The history must have the true time at which the hold ended. A goroutine may notice the end much
-// later, on a busy host or in a paused process. In this example, the timer that should notice the
-// expiry fires only after the holder has called release:
+// The history must have the true time at which the hold ended, although a goroutine may notice the
+// end much later, on a busy host or in a paused process. In this example, the timer that should
+// notice the expiry fires only after the holder has called release. Time runs from left to right,
+// "===" is the time in which the lease is valid, and ":" marks the expiry.
 //
 //	lease is valid   |=================|
 //	holder calls                       :          release
 //	timer fires                        :                      (late)
 //	history                          expire       release
 //
-// So the lease is polled not only by the timer, but also before the holder accesses the resource,
-// releases the lease or crashes. If a poll finds that the lease has expired, it records the expiry
-// at the time when it happened.
+// To poll a lease is to read its state and to record any change. The timer polls the lease, but in
+// the example that comes too late. So the lease is also polled before the holder accesses the
+// resource, releases the lease or crashes. If a poll finds that the lease has expired, it records
+// the expiry at the time when it happened, and not at the time of the poll.
 //
 // Where a time is uncertain, it is rounded in favor of the lock: a recorded hold never begins
 // earlier or ends later than the real hold. So if two recorded holds overlap, the real holds did
@@ -58,22 +60,27 @@ type leaseSnapshot struct {
 	notifiedBy time.Duration
 }
 
-// asFinal returns v with v.at moved forward to v.now, which changes only the snapshot of a remote
-// lease. The result assumes that the lease has not changed since the program's last report. So a
-// deadline that has passed since that report counts as an expiry. Callers use asFinal when they
-// cannot wait for another report, for example at a release.
+// asFinal returns v with v.at moved forward to v.now. This changes only the snapshot of a program's
+// lease, where v.at is the time of the program's last report.
+//
+// Normally, a deadline that has passed since that report is not yet an expiry, because the program
+// may have renewed the lease and not reported it yet. The result of asFinal assumes that there was
+// no such renewal, so the deadline does count as an expiry. Callers use asFinal when they cannot
+// wait for another report, for example at a release.
 func (v leaseSnapshot) asFinal() leaseSnapshot {
 	v.at = v.now
 	return v
 }
 
-// snapshot returns the current state of the lease. Client.mu must not be held, because reading the
-// state may take the lease's own mutex. The lease may hold that mutex while it calls
-// Client.RenewInvoked, which takes Client.mu, so the two could deadlock.
+// snapshot returns the current state of the lease.
+//
+// Client.mu must not be held, because that could deadlock. Reading the state may take a mutex of
+// the lock library. Meanwhile a renewal may hold the library's mutex and call Client.RenewInvoked,
+// which waits for Client.mu.
 func (g *Grant) snapshot() leaseSnapshot {
-	// Read the time before the state, so that the state is at least as new as v.at. A deadline
-	// before v.at then proves that the lease had not been renewed by v.at. Likewise, a state
-	// without a loss proves that no loss had been reported by v.at.
+	// Read the time before the state, so that the state is at least as new as v.at. In the other
+	// order, this goroutine could read a deadline and then be delayed while the lease is renewed.
+	// It would then read a time after that old deadline, and record an expiry that never happened.
 	v := leaseSnapshot{now: g.c.run.now()}
 	v.at = v.now
 	if r, ok := g.lease.(subjects.Remote); ok {
@@ -85,15 +92,13 @@ func (g *Grant) snapshot() leaseSnapshot {
 	return v
 }
 
-// remoteSnapshot completes v with the state that a program last reported for the lease r. The
-// program may have renewed the lease since, and been paused before it could report the renewal:
+// remoteSnapshot completes v with the state that a program last reported for the lease r. It sets
+// v.at to the time of that report, because the present state is unknown.
 //
-//	program   reports deadline D    renews    is paused ............ reports a later deadline
-//	time      ---------------------------------------------- D ----------------------------->
-//
-// In this example, the lease did not expire at D. So the snapshot describes the time of the report,
-// and not the present. An expiry is then recorded only when a report from after the deadline
-// confirms it, or when no further report can be awaited (see asFinal).
+// For example, c0 reports that its lease ends at 10s. At 8s it renews the lease, but is paused
+// before it can report the new deadline. A poll at 11s still sees the deadline 10s, although the
+// lease has not expired. So an expiry is recorded only when a report from after the deadline
+// confirms it, or when the caller cannot wait for another report (see asFinal).
 func (g *Grant) remoteSnapshot(r subjects.Remote, v leaseSnapshot) leaseSnapshot {
 	lost := r.Lost()
 	v.remote = true
@@ -152,16 +157,17 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if g.ended || v.at < g.lastPoll {
 		return false // the hold has ended for good, or a newer snapshot has been applied
 	}
-	// The exact moment at which a holder learns of a loss is unknown. Find the earliest and the
-	// latest true time at which that can have happened. They are used only if the lease is lost.
+	// In case the lease is lost, find out when the holder learned of the loss. The exact moment is
+	// unknown, but it lies between the true times "since" and "knew". For a lease in this process,
+	// it lies between the previous poll and this one.
 	since, knew := v.heldUntil, v.notifiedBy
 	if !v.remote {
 		since, knew = g.c.m.CertainUntil(g.lastPoll, v.at), v.at
 	}
 	if g.abandoned {
-		// The holder is leaving this lease to expire, and makes no more calls on it. A program
-		// would therefore send no report that confirms the expiry, so do not wait for such a
-		// report.
+		// An expiry of a program's lease is normally recorded only when a report confirms it. But
+		// the holder is leaving this lease to expire, and makes no more calls on it, so the program
+		// would send no such report. Do not wait for one.
 		v = v.asFinal()
 	}
 	if v.bounded {
@@ -187,15 +193,17 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 // resumed.
 //
 // There is one unclear case. If the old deadline passed between two polls, and the lease was also
-// extended between them, then the extension may have come before or after that deadline:
+// extended between them, then the extension may have come before or after that deadline. In this
+// diagram, "===" marks the times at which the lease was certainly valid:
 //
 //	time      ---+----------------+----------------+----------------+--->
 //	         last poll       old deadline      this poll       new deadline
 //	lease        |=====valid======|    unknown     |=====valid======|
 //
-// A lock that promises EndIsFinal never revives an expired lease, so it must have extended the
-// lease in time. With any other lock there may have been a gap, so the history gets an expiry at
-// the old deadline and a resumption at the time of this poll.
+// If the lock promises that an expired lease never becomes valid again
+// (history.Promises.EndIsFinal), the extension must have come in time. With any other lock there
+// may have been a gap in the hold. The history then gets an expiry at the old deadline, and a
+// resumption at the time of this poll.
 func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	// Remember the old deadline, and whether the lease had a deadline at all.
 	before, was := g.until, g.bounded
@@ -232,9 +240,11 @@ func (g *Grant) expire(at time.Duration) {
 	g.expired = true
 }
 
-// resume records that an expired lease is valid again. The event gets the current time and not the
-// time of the snapshot, because the lease may have become valid only after the poll began.
-// Client.mu must be held.
+// resume records that an expired lease is valid again. Client.mu must be held.
+//
+// A recorded hold must never begin earlier than the real one, so the event gets the current time.
+// The time of the snapshot could be too early: a snapshot reads the time first and the state
+// afterwards, and the lease may have become valid in between.
 func (g *Grant) resume() {
 	g.expired = false
 	g.from = max(g.from, g.c.run.now())
@@ -250,8 +260,8 @@ func (g *Grant) record(at time.Duration, op history.Op) {
 }
 
 // recordLoss records that the lock told the holder of a loss. The exact moment is unknown, so the
-// history gets two true times. Until "since", the holder certainly knew of no loss. By "at", the
-// holder had certainly been told.
+// event has two true times, which are the two parameters. Until the first, the holder certainly
+// knew of no loss. By the second, the holder had certainly been told.
 func (g *Grant) recordLoss(since, at time.Duration) {
 	since, at = max(since, g.from), max(at, g.from)
 	e := g.eventOf(history.OpLost, history.Info)
@@ -288,21 +298,21 @@ func (c *Client) Crash() {
 	c.run.addAt(at, history.Event{Client: c.index, Process: process, Op: history.OpCrash, Phase: history.Info})
 }
 
-// afterCrash adjusts v, the last snapshot of a lease whose holder has crashed. The holder cannot be
-// asked about the lease any more.
+// afterCrash adjusts v, the last snapshot of a lease whose holder has crashed. It changes only the
+// snapshot of a program's lease that has no deadline.
 //
-// A program whose lease has no deadline may have learned of a loss, and crashed before it could
-// report the loss. Without a deadline to end it, the hold would then be recorded as lasting until
-// the crash, and might wrongly overlap the next holder's.
+// For example, c0 holds such a lease and loses it, and c1 is granted the lock. c0 learns of the
+// loss, but crashes before its report arrives here. With no deadline and no reported loss, the hold
+// of c0 would be recorded as lasting until the crash, and would wrongly overlap the hold of c1.
 //
-// So afterCrash marks such a lease as lost if a loss is plausible. The hold is then certain only up
-// to the program's last report of a valid lease.
+// So afterCrash marks the lease as lost if a loss is plausible. The hold then counts as certain
+// only up to the program's last report of a valid lease.
 func (g *Grant) afterCrash(v leaseSnapshot) leaseSnapshot {
 	r := g.c.run
 	unsure := v.remote && !v.bounded && !v.lost
-	// A loss is plausible if two things are true. The lock has been granted again since g. And the
-	// last report of a valid lease is at least ShortestHold old, which is the least time for which a
-	// lease lasts without a renewal.
+	// A loss is plausible if two things are true. First, the lock has been granted again since g.
+	// Second, at least ShortestHold has passed since the program last reported a valid lease
+	// (v.heldUntil). ShortestHold is how long the lock promises that a hold lasts without a renewal.
 	if unsure && r.grantedAfter(g.event) && v.now-v.heldUntil >= r.promises.ShortestHold {
 		v.lost = true
 		v.notifiedBy = v.now

@@ -26,8 +26,9 @@ func (g *Grant) Refresh(ctx context.Context) error {
 		return nil
 	}
 	err := r.Check(ctx)
-	// "confirmed" is when the adapter last asked the lock library and was told that the lease is
-	// valid. It is 0 if that has never happened: an adapter may answer without asking the library.
+	// A program can answer in two ways: from what it already knows, or by asking its lock library.
+	// "confirmed" is the time of the latest query to which the library itself answered that the
+	// lease is valid. It is 0 if there has been no such answer.
 	confirmed := r.Report().Confirmed
 	g.poll()
 	if err != nil || confirmed == 0 {
@@ -36,8 +37,9 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	began := g.c.m.TrueAt(confirmed)
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	// Record the library's answer as an OpAsk event, but only once. Ignore the answer if the
-	// library was asked before the current hold began.
+	// Record the library's answer as an OpAsk event, unless an earlier Refresh has done so. The
+	// checker takes the event as proof that the current hold lasted until the time of the query. So
+	// ignore a query from before that hold began (g.from).
 	if g.holds() && confirmed > g.confirmed && began >= g.from {
 		g.confirmed = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
@@ -63,7 +65,8 @@ func (g *Grant) ask(ctx context.Context) {
 	e := g.eventOf(history.OpAsk, history.OK)
 	e.NotBefore = int64(g.c.run.now())
 	e.TTL = asker.Remaining()
-	// The sign of TTL records the answer of Valid: it is positive exactly if the lease is valid.
+	// The event has no field for the answer of Valid. Instead, the checker takes a positive TTL to
+	// mean "valid", so adjust the TTL if Remaining and Valid disagree.
 	if asker.Valid() {
 		e.TTL = max(e.TTL, 1)
 	} else {
@@ -73,8 +76,10 @@ func (g *Grant) ask(ctx context.Context) {
 }
 
 // askAfterLoss queries a program about a lease that the program has reported as lost. If the
-// program now says that the lease is valid, the hold can resume. That happens, for example, when a
-// former leader is elected again.
+// program now says that the lease is valid, the hold can resume. For example, the lock is a leader
+// election, and c0 loses the leadership. Later c0 is elected again, without a new acquire.
+//
+// askAfterLoss does nothing unless the lease is a program's, and its hold has ended.
 func (g *Grant) askAfterLoss(ctx context.Context) {
 	r, remote := g.lease.(subjects.Remote)
 	if !remote || g.poll() {
@@ -89,8 +94,9 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 	replaced := slices.ContainsFunc(g.c.liveGrants(), func(o *Grant) bool { return o != g && o.event.Lock == g.event.Lock })
 	again := !g.release.invoked && !g.c.dead && !replaced
 	if again {
-		// Treat the lease as expired instead of lost, because only an expired lease is polled
-		// further. The next poll resumes the hold, unless the lease's deadline has passed.
+		// Polls skip a lease that is marked as lost (g.ended), but still look at an expired one. So
+		// mark the lease as expired. The next poll then resumes the hold, unless the lease's
+		// deadline has passed.
 		g.ended = false
 		g.expired = true
 	}
@@ -101,16 +107,20 @@ func (g *Grant) askAfterLoss(ctx context.Context) {
 }
 
 // access sends a message from the holder to the protected resource, and runs f at the moment when
-// the message arrives there. A holder in this process cancels the access if the lock reports the
-// lease as lost.
+// the message arrives there.
+//
+// If the lease is in this process, the access uses the lease's Lost context, as a careful user of
+// the lock would. So the access is canceled if the lock reports a loss. An access for a program is
+// never canceled.
 func (g *Grant) access(f func()) error {
 	ctx := g.lease.Lost()
 	if _, remote := g.lease.(subjects.Remote); remote {
 		ctx = context.Background()
 	}
 	// A program does not access the resource itself, so this method does it on the program's
-	// behalf. Wait for the program to answer a query first, so that a pause of the program delays
-	// the access. The access then happens even if the lease has ended during the pause.
+	// behalf. But a paused program could make no access. So first call Refresh, which blocks until
+	// the program runs again. The access then happens even if the lease has ended during the pause,
+	// like that of a real holder that was paused just before it wrote.
 	if err := g.Refresh(ctx); err != nil {
 		return err
 	}
@@ -135,8 +145,8 @@ func (g *Grant) loadData() {
 func (g *Grant) storeData() {
 	if k, ok := g.lease.(subject.DataCarrier); ok && g.c.run.scenario.Data && g.event.Mode == history.Exclusive {
 		g.dataWrites++
-		// Record an invoke without a return, because the value reaches the store only with a later
-		// renewal or the release.
+		// SetData changes the value only in the client. The value reaches the store with a later
+		// renewal or the release, so record only the invoke of the write here.
 		g.recordData(history.OpStore, history.Invoke, g.dataValue())
 		k.SetData(strconv.AppendInt(nil, g.dataValue(), 10))
 	}

@@ -1,8 +1,9 @@
 // Package linked finds a backend by name among those that are linked into a test binary.
 //
-// Package locktest must not import the backends that have a server, because every user would then
-// depend on the Go client libraries of those servers. Instead, importing the package testbed or
-// testbed/sdk registers those backends here, as with the drivers of database/sql.
+// Package locktest, which users import in their tests, must not import the backends that have a
+// server. Otherwise every user would depend on the Go client libraries of all those servers.
+// Instead, a user who needs such a backend imports the package testbed or testbed/sdk, whose init
+// function calls [Register]. The drivers of database/sql work in the same way.
 package linked
 
 import (
@@ -15,7 +16,7 @@ import (
 // and may skip the test if the backend's server is not installed.
 type Finder func(t testing.TB, name string) backend.Kind
 
-// finder is written only by init functions, so it needs no lock.
+// finder is the Finder that [Find] uses. Only init functions write it, so it needs no mutex.
 var finder Finder = findBuiltIn
 
 // Register makes [Find] use f instead of the previous Finder. So f must also find every backend
