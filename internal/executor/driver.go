@@ -46,8 +46,8 @@ type Driver struct {
 	faults sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	// "healed" is the time by which the faults of the scenario's plan are over. The method PlayPlan
-	// sets it. Until then it is 0.
+	// The field "healed" is the time by which the faults of the scenario's plan are over. It is 0
+	// until the method PlayPlan sets it.
 	healed time.Duration
 }
 
@@ -117,8 +117,9 @@ func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	return func() time.Duration {
 		if now := d.Now(); now >= deadline {
 			deadline = from + limit + min(d.Stalled(from), timing.MaxStretch(limit))
-			// If stalls have extended the countdown, leave at least timing.MinStretch. Stalled is
-			// slow, and a series of tiny extensions would call it again and again.
+			// If stalls have extended the countdown, leave at least timing.MinStretch. Each time the
+			// countdown runs out, the line above calls d.Stalled, which is slow. A series of tiny
+			// extensions would repeat that call again and again.
 			if deadline > now {
 				deadline = max(deadline, now+timing.MinStretch(limit))
 			}
@@ -146,8 +147,11 @@ func (d *Driver) Notify() { d.changed.notify() }
 // Note adds an event to the history; see call.Run.Note.
 func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 
-// NewLock returns a lock name that no run has used on the server. All names have the same
-// length, so that no name is a prefix of another.
+// NewLock returns a lock name that no run has used on the server.
+//
+// The number in the name is padded with zeros, so that no name is a prefix of another. That matters
+// because a request is matched to its lock by searching its text for the name. A search for
+// "lock-1" would also find the requests for "lock-12".
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
 // HasServer reports whether the clients talk to a server and their requests to it are logged. It is
@@ -196,12 +200,12 @@ func (d *Driver) Abandon() { d.abandoned.Store(true) }
 
 func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend) }
 
-// Baseline lets a benchmark compare a lock with a bare write to the store, which no lock can beat.
-// It opens a connection through the proxy of client 0, and creates a new record.
+// Baseline lets a benchmark time a bare write to the store, for comparison with an acquire. It
+// opens a connection through the proxy of client 0, and creates a new record.
 //
-// Each call of "write" makes one conditional write (a compare-and-swap) to that record, without any
-// lock library. The caller must call hangUp to close the connection. If the backend offers no
-// conditional write, the error wraps errors.ErrUnsupported.
+// Each call of the returned function "write" makes one conditional write (a compare-and-swap) to
+// that record, without any lock library. The caller must call hangUp to close the connection. If
+// the backend offers no conditional write, the error wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {

@@ -19,7 +19,7 @@ import (
 // that request comes. The history shows when f fired and when it ended.
 //
 // The fault lasts until the caller calls the returned function "end". Further calls of "end" do
-// nothing. An instant fault (see faultinfo.Instant) ends by itself as soon as it has fired.
+// nothing. A fault that is over as soon as it has fired (see faultinfo.Instant) ends by itself.
 //
 // The function "fired" is called when the fault fires. It may be nil, and must not block.
 //
@@ -56,9 +56,11 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 	}
 	return sync.OnceValue(func() error {
 		defer ended()
-		// If the fault hit a replica, record its end before stop() lifts it. The replica may send a
-		// request at once, and that request must not seem to have been sent during the fault. The
-		// checker counts a time limit from the replica's first request after the fault.
+		// If the fault hit a replica, record the end of the fault before stop() lifts it. The order
+		// matters because the checker counts a time limit from the replica's first request after the
+		// fault. For example, a paused replica may send a request the moment it resumes. If the end
+		// were recorded after stop(), that request would seem to lie within the pause, and the
+		// checker would overlook it.
 		if d.subject.Application != nil && f.Target != fault.Store {
 			ended()
 		}
@@ -107,7 +109,8 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
 	}
-	// Make a context that is canceled when the fault fires, so that a sleep can wait for that.
+	// The context "armed" is canceled when the fault fires. So a sleep on that context lasts until
+	// the fault has fired.
 	armed, fired := context.WithCancel(d.ctx)
 	defer fired()
 	end, err := d.Inject(f, fired)
@@ -116,12 +119,14 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	}
 	until := f.End()
 	if f.Nth > 0 {
-		// The fault waits for the Nth request, so its duration counts from when it fires.
+		// The fault is aimed at one request, the one with the number f.Nth, and fires only when that
+		// request comes. Wait for that, and count the fault's duration from then.
 		_ = d.rt.Sleep(armed, deadline-d.Now())
 		until = d.Now() + f.Duration
-		// After one of its messages is lost, an external subject waits on a silent connection.
-		// Ending the fault would reset that connection, and so tell the client that something was
-		// lost. So keep such a fault until the deadline.
+		// If the fault loses a request or a reply of an external subject, keep the fault until the
+		// deadline. The client is then waiting on a connection that stays silent, and should have to
+		// notice the loss by its own timeout. Ending the fault would reset that connection, and so
+		// tell the client at once that something was lost.
 		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}

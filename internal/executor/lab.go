@@ -59,8 +59,8 @@ type Lab struct {
 	idle []*stage
 }
 
-// maxStarts is the capacity of Lab.starts. It is more than 1, because otherwise a client that hangs
-// at its start would block all other runs.
+// maxStarts is how many runs may start their clients at the same time. It is the capacity of
+// Lab.starts. With a limit of 1, a client that hangs at its start would block all other runs.
 const maxStarts = 2
 
 // A labKey has the settings that affect how a server is opened. Runs with equal keys can use the
@@ -100,9 +100,9 @@ type RunSpec struct {
 	// fault, but prepares for it. For example, a victim that will be paused must not share its
 	// process, and a run that stops the server must not share the server.
 	Fault fault.Fault
-	// KeepsVictim lets the run reuse the victim, client 0, of an earlier run that also set this
-	// field. Without it, the run gets a new victim. A run that sets KeepsVictim must not inject a
-	// fault into the victim.
+	// KeepsVictim lets the run reuse client 0, the victim, from an earlier run that also set
+	// KeepsVictim. Otherwise the run gets a new client 0. A run that sets KeepsVictim must not
+	// inject a fault into client 0, because later runs may use that client too.
 	KeepsVictim bool
 	// Cold skips the warm-up (Driver.WarmUp) that new clients otherwise get before Play is called.
 	Cold bool
@@ -172,7 +172,8 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 	using.Lock()
 	defer using.Unlock()
 
-	// Take a place in the semaphore, and keep it until the clients have warmed up.
+	// Take a place in the semaphore lab.starts, and keep it until the clients have warmed up.
+	// st.play then calls the function that is passed to it below, which frees the place.
 	lab.starts <- struct{}{}
 	st, err := lab.liveStage(ctx, s)
 	if err != nil {
@@ -192,8 +193,9 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
 }
 
-// liveStage returns an idle stage that suits s, or else a new stage. If s is a probe, liveStage
-// also prepares the victim for the probe's fault.
+// liveStage returns a stage from lab.idle that suits s, or else a new stage. If s is a probe,
+// liveStage also prepares the victim for the probe's fault, for example by giving it a process of
+// its own if it will be paused.
 func (lab *Lab) liveStage(ctx context.Context, s RunSpec) (st *stage, err error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -224,9 +226,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop, because one of its calls of the lock hangs. That need not be
-			// reported here: the generator of a run without Cold waits for its calls, and so has
-			// already seen the hang.
+			// A client could not stop, because one of its calls of the lock hangs. The runs that do
+			// not set Cold are the probes of libraries and the benchmarks. Their generators wait for
+			// each call, so they have already seen the hang, and it need not be reported again.
 			return nil
 		}
 		return err
@@ -234,9 +236,11 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !s.KeepsVictim {
 		st.world.(*world.Live).ParkVictim()
 	}
-	// Make the next run warm up the victim, even if the victim is reused. The purpose is to start
-	// fewer runs on a busy host. A run keeps its place in the semaphore lab.starts during the
-	// warm-up, and a busy host makes the warm-up slow.
+	// The next run on this stage warms up only client 0, because the other clients are warm already.
+	//
+	// It does so even if client 0 is reused, in order to slow the Lab down on a busy host. There a
+	// warm-up takes long. A run keeps its place in the semaphore lab.starts during its warm-up, so
+	// other runs have to wait before they start.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()

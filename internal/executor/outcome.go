@@ -51,9 +51,10 @@ type Outcome struct {
 	Manual bool `json:"-"`
 	// Closes reports that the victim's client has a Close method.
 	Closes bool `json:"-"`
-	// Situation is the state in which the fault left the victim and the contender, such as holding
-	// or waiting. Later probes repeat the fault, and then make calls that are legal in this state.
-	// Situation is nil if no call can follow, for example after a crash.
+	// Situation says what the victim and the contender were doing after the fault, such as holding
+	// the lock or waiting for it. It is used to plan follow-ups, which repeat the fault and then
+	// make further calls. Those calls must fit the situation: for example, only a client with a
+	// lease can release it. Situation is nil if no call can follow, for example after a crash.
 	Situation *script.Situation `json:"-"`
 	// Steps are the named parts of the probe that were run, such as "acquire" and "hold", in order.
 	Steps []StepSpan `json:"steps,omitempty"`

@@ -35,8 +35,9 @@ func (d *Driver) params(end time.Duration) history.Params {
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		End:              end,
 		// s.LivenessTTLs is the length, in ttls, of the last part of a random run, which has no
-		// faults. The checker's deadline for a grant is two ttls shorter, so that the history still
-		// covers the moment at which a slow lock misses the deadline.
+		// faults. The field below is how long the checker lets a lock go without a grant in that
+		// part. It is two ttls shorter, because the checker can report a missed limit only if the
+		// history goes on beyond that limit.
 		LivenessTTLs: s.LivenessTTLs - 2,
 		PollEvery:    s.PollEvery.D(),
 		NoticeSlack:  time.Millisecond, // allowForHost raises it for a live run
@@ -91,20 +92,22 @@ func (r *Result) allowForVariant() {
 	s := r.Scenario
 	v := r.Scenario.World
 	if p.Promises.HandOff > 0 {
-		// A waiter may learn of a release through a watch, which is a request that waits for a
-		// change. WatchLag counts twice: the watch may respond that much late, and the record that
-		// it returns may be that much out of date.
+		// Promises.HandOff limits how long a waiter may take to get a free lock. A waiter may learn
+		// of a release through a watch, which is a request that waits for a change. WatchLag can
+		// delay that twice. First, the watch may return a record that is out of date by WatchLag.
+		// Second, the reply to a watch may arrive late by WatchLag.
 		p.Promises.HandOff += 2 * v.WatchLag.D()
 	}
 	if v.PreemptEvery > 0 {
-		// The goroutine that reports a loss may be preempted several times before the holder is
-		// told.
+		// In this variant, the simulator sometimes suspends a goroutine for up to sim.MaxPreempt.
+		// That may happen several times to the goroutine that tells a holder of a lost lease. So
+		// allow the lock the time of four such delays.
 		p.NoticeSlack += 4 * sim.MaxPreempt
 	}
 
 	// The rest of the function tells the checker how long round trips to the store take, and when
-	// the store was out of reach. Skip that for a probe, and for a lock that promises nothing about
-	// round trips.
+	// the store was out of reach. The checker needs that for promises about round trips, such as how
+	// many of them a try may take. Skip it for a lock that makes no such promise, and for a probe.
 	promised := &p.Promises
 	countsTrips := max(promised.WaitRoundTrips, promised.TryRoundTrips, promised.HandOffRoundTrips) > 0
 	if s.Kind.IsProbe() || promised.MaxRoundTrip == 0 && !countsTrips {
@@ -135,8 +138,9 @@ func (r *Result) setDisturbed(external bool) {
 		}
 	}
 	if len(p.Disturbed) == 0 {
-		// To the checker, an empty list means that all clients were disturbed until one ttl after
-		// HealAt. A list with one empty interval says that no client was disturbed.
+		// No client was disturbed. An empty list would not say so: the checker takes it to mean that
+		// nothing is known, and then treats all clients as disturbed until one ttl after p.HealAt. So
+		// pass a list with one interval of length zero.
 		p.Disturbed = []history.Interval{{Client: history.AllClients}}
 	}
 	slices.SortStableFunc(p.Disturbed, func(a, b history.Interval) int { return cmp.Compare(a.From, b.From) })
@@ -191,7 +195,8 @@ func untilConnected(p *history.Params, h history.Events) []history.Interval {
 			causes = append(causes, history.Interval{Client: e.Client, From: at, To: at})
 		case history.OpAcquire, history.OpRenew:
 			// A client has reached the store if it is granted the lock, renews a lease, or is told
-			// that the lock is held. An acquire that reaches its wait limit does not count.
+			// that the lock is held. An acquire that timed out does not count, even if it reports the
+			// lock as held, because it may have returned without a recent reply from the store.
 			if e.Phase == history.OK || e.Held && !e.TimedOut {
 				responses[e.Client] = append(responses[e.Client], at)
 			}
@@ -223,10 +228,17 @@ func (r *Result) dropUncheckable() {
 	s := r.Scenario
 	r.Unchecked = map[string]string{}
 	late := s.World != nil && (s.World.WatchLag > 0 || s.World.PreemptEvery > 0)
+	// FairAfter promises that a waiter is not overtaken by an acquire that began much later. That
+	// cannot hold if watches or goroutines are delayed. For example, c0 waits, and learns late that
+	// the lock has been released. Meanwhile c1, which came later, takes the lock. A lock with
+	// StrictOrder promises to keep c0's place even then, so it is still checked.
 	if p.FairAfter > 0 && late && !p.StrictOrder {
 		p.FairAfter = 0
 		r.Unchecked[verdict.Fairness] = "in this world a waiter may learn late of a free lock"
 	}
+	// Recovery promises that overlaps end soon after the store's data was damaged. Uncovered returns
+	// the faults under which even a correct lock may have overlaps. If one of them is not such
+	// damage, like a stale read, an overlap may come at any time.
 	if p.Recovery > 0 && slices.ContainsFunc(faultplan.Uncovered(s.Plan, s.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
 		r.Unchecked[verdict.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"

@@ -18,13 +18,14 @@ import (
 )
 
 // Record returns what has happened to the given locks since the given true time. All times in the
-// result count from that time. The result has no verdict yet, and the Outcome of a probe is
-// incomplete. Record empties the Driver's history, so a second call does not return the same
-// events.
+// result count from that time. The result has no verdict yet, and the caller must complete the
+// Outcome of a probe. Record empties the Driver's history, so a second call does not return the
+// same events.
 //
-// A generator normally calls Record as its last action, with stuck == false. If the subject hangs,
-// the generator never gets that far, and Lab.Run fails with sim.ErrStuck. The caller of Lab.Run
-// then calls Record with stuck == true, which keeps Record from calling the subject.
+// A generator normally calls Record as its last action, with stuck == false. If a simulated subject
+// hangs, the generator never gets that far, and Lab.Run fails with sim.ErrStuck. The caller of
+// Lab.Run then calls Record with stuck == true. Record then does not ask the subject for the state
+// of its leases, because that call could hang too.
 func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result {
 	end := d.Now()
 	if !stuck {
@@ -59,17 +60,18 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	}
 	if d.scenario.Kind.IsProbe() {
 		r.Outcome = &Outcome{Stray: facts.Stray, Earlier: facts.Earlier}
-		// The world's own count of store operations would include the warm-up and earlier runs.
+		// Count only the requests of this probe. The number in facts.StoreOps covers the whole life
+		// of the world, which includes the warm-up and any earlier runs with the same clients.
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	}
 	// List the intervals in which a client may have been cut off from the store, so that the
 	// checker excuses slow calls in those intervals.
 	//
-	// A live run of a subject that uses a lock.Store needs no such list, because its slow calls are
-	// excused in another way. Each call is normally recorded with the number of its requests. That
-	// number is left out if the server has recently failed to answer, and the checker excuses a
-	// call that lacks the number.
+	// A live run of a subject that uses a lock.Store gets no such list, because there the events
+	// themselves show which calls to excuse. Package call records each call with the number of
+	// requests that it sent. It leaves that number out if a request has recently gone without a
+	// response, and the checker excuses a slow call that lacks the number.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}
@@ -85,8 +87,9 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	return r
 }
 
-// noteFacts adds events for what the simulator did without the Driver. The simulator injects the
-// faults of the plan by itself, and some of those faults change the records of the given locks.
+// noteFacts adds to the history the faults that the simulator injected by itself, which are those
+// of the scenario's plan. They did not pass through Driver.Inject, so they have no events yet. It
+// also adds an event for each time that such a fault tampered with one of the given locks.
 func (d *Driver) noteFacts(facts world.Facts, locks []string) {
 	for _, x := range facts.Planned {
 		begin, end := faultEvent(&x.Fault, history.Invoke), faultEvent(&x.Fault, history.OK)
@@ -109,9 +112,9 @@ func isKeyOf(key, name string) bool {
 	return strings.HasSuffix(key, name) || strings.Contains(key, url.PathEscape(name)+"/")
 }
 
-// countFrom converts the times of r's requests and faults from true time, so that they count from
-// the true time "since". A fault that is still active at the true time "end" is recorded as ending
-// then.
+// countFrom shifts the times in r.Requests and r.Firings, so that they count from the start of the
+// history. The parameters since and end are the true times at which the history starts and ends. A
+// fault that is still active at the end of the history is recorded as ending then.
 func (r *Result) countFrom(since, end time.Duration) {
 	// A time of 0 means that something has not happened, such as the reply to a request. So 0 must
 	// stay 0, and no other time may become 0.
@@ -136,7 +139,7 @@ func (r *Result) countFrom(since, end time.Duration) {
 // maskDetails removes secrets, such as passwords, from the Detail of each event in h. It must run
 // before the history is checked, because the checker quotes details in its verdict.
 func (d *Driver) maskDetails(h history.Events) {
-	// Masking is slow, and polls and renewals repeat the same text, so the results are cached.
+	// Masking is slow, and many events have the same text, so the results are cached.
 	masked := map[string]string{"": ""}
 	for i, e := range h {
 		if _, known := masked[e.Detail]; !known {
@@ -212,13 +215,13 @@ func serverStalls(r *Result, external bool) (h history.Events) {
 		// The interval [from, to] is the time in which the request waited at the server.
 		from, to := max(q.Delivered, last), min(q.Answered, r.Params.End)
 		if to == 0 && !external {
-			// The request was never answered. Assume that it waited just longer than the timeout,
-			// because every request of a lock.Store needs a reply. An external subject is
-			// different: it may send requests that need no reply.
+			// The request was never answered. Every request of a lock.Store needs a reply, so assume
+			// that the request waited just longer than the timeout. This is not assumed for an
+			// external subject, because its protocol may have requests that need no reply.
 			to = min(q.Delivered+timeout+1, r.Params.End)
 		}
-		// If the server answered a later request in that time, a server stall can have begun only
-		// after that answer.
+		// If the server answered a later request in that interval, it was still working then. So move
+		// the start of the interval to the last such answer.
 		for _, later := range r.Requests[i+1:] {
 			if to-from <= timeout || later.Sent > to {
 				break

@@ -20,8 +20,8 @@ type Result struct {
 	// Seeded reports that "locksim run" can reproduce the scenario from the seed and flags alone.
 	// That is not possible if the scenario was shrunk or edited.
 	//
-	// Working out Seeded takes time, so a simulated campaign skips that for the runs that passed.
-	// Seeded is false for those runs.
+	// Working out Seeded takes time. So a simulated campaign leaves it false for the runs that
+	// passed.
 	Seeded bool
 	// SubjectDigest identifies the code of the subject that was run; see subjects.Subject.Digest.
 	SubjectDigest string
@@ -52,8 +52,8 @@ type Result struct {
 	// Which requests are kept depends on the kind of run:
 	//   - A probe of a library keeps all requests, in the order of sending.
 	//   - A probe of an application keeps only the lock's requests and those that a fault hit.
-	//   - A random run keeps only the last requests before the violation, in the order of their
-	//     arrival at the store.
+	//   - A random run that has a violation keeps the last requests before that violation, in the
+	//     order of their arrival at the store.
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome
@@ -103,18 +103,21 @@ type Counters struct {
 }
 
 // Violated returns the violated property that a report should explain, or nil if there is none.
-// That is verdict.Recovery if it is violated, and otherwise the first violated property.
-// Informational properties are ignored.
+// That is verdict.Recovery if it is violated, and otherwise the first violated property. Violated
+// ignores informational properties, which do not affect the verdict, and violations that point to
+// no events in r.History.
 func (r *Result) Violated() *verdict.Property {
 	var first *verdict.Property
 	for i := range r.Verdict.Properties {
 		p := &r.Verdict.Properties[i]
-		// A report shows the events of the violation, so they must be events of r.History.
+		// p.Events has the indexes in r.History of the events that show the violation. A report
+		// prints those events, so there must be some, and every index must be valid.
 		located := len(p.Events) > 0 && slices.Min(p.Events) >= 0 && slices.Max(p.Events) < len(r.History)
 		if p.Verdict == verdict.Violation && !p.Informational && located {
-			// Prefer verdict.Recovery. It is violated only in a run in which the store has lost or
-			// changed data, so the other violations may be the store's fault. Recovery already
-			// allows for such damage, so its violation is the lock's fault.
+			// Prefer verdict.Recovery, because its violation is certainly the lock's fault. For
+			// example, the store loses c0's write, and grants the lock to c1 too. That violates mutual
+			// exclusion, but no lock could have prevented it. Recovery is violated only if the overlap
+			// then lasts longer than the lock has promised.
 			if first == nil || p.Name == verdict.Recovery {
 				first = p
 			}

@@ -10,8 +10,9 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// A recorder collects the history of a run, and hands out the numbers of grants and processes. It
-// is safe for concurrent use, because live clients run in parallel.
+// A recorder collects the history of a run. It also hands out the numbers that identify grants
+// (history.Event.Grant), and the process numbers (history.Event.Process). It is safe for concurrent
+// use, because live clients run in parallel.
 type recorder struct {
 	mu        sync.Mutex           // guards history
 	now       func() time.Duration // returns the true time
@@ -41,8 +42,9 @@ func (r *recorder) addAt(at time.Duration, e history.Event) {
 // newGrant returns the number for a new grant. Grants are numbered from 1, across all locks.
 func (r *recorder) newGrant() int64 { return r.grants.Add(1) }
 
-// grantedAfter takes any event of a grant, and reports whether the same lock has been granted again
-// since that grant.
+// grantedAfter reports whether a lock has been granted again since a certain grant. The parameter
+// grant is any event of that grant. Grants are numbered in order, so grantedAfter looks for an
+// event with the same lock and a greater grant number.
 func (r *recorder) grantedAfter(grant history.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,8 +54,9 @@ func (r *recorder) grantedAfter(grant history.Event) bool {
 // newProcess returns a process number that has not been used. Processes are numbered from 0.
 func (r *recorder) newProcess() int { return int(r.processes.Add(1) - 1) }
 
-// Take empties the history, and returns the events of the given locks whose true time lies in
-// [since, end]. The events are sorted, and their times count from the start of that interval.
+// Take returns the events of the given locks whose true time lies in the interval [since, end]. The
+// events are sorted, and their times count from the start of that interval. Take empties the
+// history, so all other events are discarded.
 func (r *recorder) Take(since, end time.Duration, locks []string) history.Events {
 	r.mu.Lock()
 	defer r.mu.Unlock()

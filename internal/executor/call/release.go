@@ -19,14 +19,15 @@ import (
 // These are the values of history.Event.Detail for a release that was part of another call.
 const (
 	ByClose     = "by close"     // a close of the locker released the lease
-	byDowngrade = "by downgrade" // a downgrade replaced the lease with a shared lease
+	byDowngrade = "by downgrade" // the holder exchanged its exclusive lease for a shared lease
 )
 
 // beginRelease records the invoke of a release under the given process number, and so ends the
 // hold. It returns false, and records nothing, if the client has crashed or a release of g has
 // already begun.
 func (g *Grant) beginRelease(process int) bool {
-	// Poll the lease a last time, so that an earlier expiry or loss is recorded too.
+	// Poll the lease a last time. It may have expired or been lost since the previous poll, and the
+	// history must then show that the hold ended before the release.
 	v := g.snapshot().asFinal()
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
@@ -46,8 +47,12 @@ func (g *Grant) beginRelease(process int) bool {
 }
 
 // recordRelease records the return of a release whose invoke was recorded by beginRelease. The
-// argument "requests" is the number of requests that the release sent to the store, or 0 if that
+// parameter "requests" is the number of requests that the release sent to the store, or 0 if that
 // number is unknown.
+//
+// That number is left out of the event if the release was irregular, which means that it began
+// during a renewal or after the hold had ended. Such a release may need extra requests, so its
+// count does not show what a release normally costs.
 func (g *Grant) recordRelease(phase history.Phase, detail string, requests int32) {
 	e := g.event
 	e.Op = history.OpRelease
@@ -81,9 +86,10 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	case !recorded:
 	case err == nil:
 		g.recordRelease(history.OK, "", requests.sent())
-		// A lock should not signal a loss after a successful release, so record any such signal. That
-		// is possible only for a program. A lease in this process signals a loss by canceling its
-		// Lost context, but a normal release may cancel that context too.
+		// A lock should not signal a loss after a successful release, so record any such signal for
+		// the checker. Do this only for a program, which signals a loss with a message. A lease in
+		// this process signals a loss by canceling the context that its Lost method returns. A normal
+		// release may cancel that context too, so there a cancellation proves nothing.
 		if r, ok := g.lease.(subjects.Remote); ok {
 			r.OnLossAfterRelease(func() { c.record(g.eventOf(history.OpLost, history.Info)) })
 		}
@@ -93,8 +99,8 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 		g.recordRelease(history.Info, err.Error(), requests.sent())
 		t.nextProcess()
 	}
-	// If a program has timed the release itself, use those times, because they exclude the delay of
-	// the pipe to the program.
+	// If the subject is a program that has timed the release itself, use the program's times. The
+	// times measured above also include the delay of the messages to and from the program.
 	if timed, ok := g.lease.(subjects.Timed); ok {
 		c.ownTimes(timed.ReleaseTimes(), &start, &end)
 	}
@@ -102,8 +108,9 @@ func (t *Thread) release(ctx context.Context, g *Grant) error {
 	return err
 }
 
-// abandon performs an invocation with OpExpire. It marks g as a grant that its holder will not
-// release, so that the lease is left to expire. A close of the locker may still release the lease.
+// abandon marks g as a grant that its holder will not release, so that the lease is left to expire.
+// A close of the locker may still release the lease. A generator asks for this with an Invocation
+// whose operation is history.OpExpire.
 func (g *Grant) abandon() {
 	g.poll()
 	g.c.mu.Lock()
@@ -161,9 +168,11 @@ func (t *Thread) close(ctx context.Context, downtime time.Duration) {
 	c.reopen()
 }
 
-// reopen opens a new locker after a close. If that fails, the run fails. Every thread gets a new
-// process number, because a call on the old locker may still take effect during the thread's later
-// calls; see nextProcess.
+// reopen opens a new locker after a close. If that fails, the run fails.
+//
+// Every thread gets a new process number, because calls with the same process number must not
+// overlap. A thread's call on the old locker may still take effect, and would then overlap that
+// thread's calls on the new locker.
 func (c *Client) reopen() {
 	locker, err := c.m.Open(c.env)
 	if err != nil {

@@ -25,8 +25,9 @@ func (g *Grant) renew(ctx context.Context) error {
 	g.c.locked(func() { g.renewal.manual++ })
 	err := r.Renew(g.requests.attach(ctx))
 	g.c.locked(func() { g.renewal.manual-- })
-	// A holder can attach data to its lock (see storeData), and a renewal writes that data to the
-	// store. Record that the write has succeeded.
+	// Some locks let a holder attach data to its lease (see storeData). The data reaches the store
+	// only with the next renewal or the release. So if the holder has set any data, record that this
+	// renewal has stored it.
 	if err == nil && g.dataWrites > 0 {
 		g.recordData(history.OpStore, history.OK, g.dataValue())
 	}
@@ -56,7 +57,8 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 // then polls the grant. It does nothing if l has no known grant, or if the client has crashed.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
-	// The grant may be unknown, because a lock may begin to renew before its Acquire has returned.
+	// A lock may begin to renew a lease before Acquire has returned that lease. There is then no
+	// Grant for it yet, so g is nil.
 	g := c.grants[l]
 	if g == nil || c.dead {
 		c.mu.Unlock()
@@ -71,8 +73,9 @@ func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 func (g *Grant) renewInvoked() {
 	g.renewal.running++
 	if g.renewal.running > 1 {
-		// An earlier renewal is still in progress, and RenewReturned will not be told which of the two
-		// has returned. So record the earlier one as ending now, with an unknown outcome.
+		// An earlier renewal of this lease is still in progress. When one of the two returns, the
+		// lock passes only the lease to RenewReturned, so the result cannot be matched to its
+		// renewal. Record the earlier renewal as ending now, with an unknown outcome.
 		g.renewal.overlap = true
 		g.recordRenew(history.Info, "another one began", 0)
 	} else {
@@ -88,9 +91,12 @@ func (g *Grant) renewInvoked() {
 // be held.
 func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	if g.renewal.running == 0 {
-		// The renewal began before the grant was known, so its start was not recorded. Record both
-		// events now, to show that the lock renews. The outcome is given as unknown, because a
-		// success would wrongly claim that the lease was extended from now.
+		// The renewal began before Acquire had returned, so its start was not recorded. Record an
+		// invoke and a return now, to show that the lock renews.
+		//
+		// Record the outcome as unknown, even after a success. The checker counts a renewed lease
+		// from the invoke of the renewal. This invoke is later than the real start, so the checker
+		// would expect the lease to last longer than it does.
 		g.recordRenew(history.Invoke, "", 0)
 		g.recordRenew(history.Info, "it began before its grant was known", 0)
 		return
@@ -112,9 +118,9 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 	g.forgetIfDone()
 }
 
-// recordRenew adds one OpRenew event to the history. The invokes and returns of a grant's renewals
-// must alternate. So recordRenew drops an invoke that would follow another invoke, and a return
-// that has no invoke. Client.mu must be held.
+// recordRenew adds one OpRenew event to the history. It drops an invoke that would follow another
+// invoke, and a return that has no invoke, because the checker requires the invokes and returns of
+// a grant's renewals to alternate. Client.mu must be held.
 func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) {
 	if g.renewal.open == (phase == history.Invoke) {
 		return
@@ -141,8 +147,8 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 // time to arrive, so the result may lie in the past.
 func (g *Grant) reportedRenewal(r subjects.Report, phase history.Phase) time.Duration {
 	now := g.c.run.now()
-	// The event happened between r.At and r.By. Take the earliest time for a start, and the latest
-	// for an end.
+	// The event happened at some time between r.At and r.By. Take the earliest time for a start and
+	// the latest for an end, so that the recorded renewal certainly covers the real one.
 	at := r.By
 	if phase == history.Invoke {
 		at = r.At

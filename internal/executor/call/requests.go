@@ -23,12 +23,13 @@ import (
 // counter is not counted.
 //
 // A lock derives the context of its background renewals from the context of the acquire. So the
-// counter of an acquire goes on counting after the grant. The number of requests of a renewal is
-// the amount by which that counter grows during the renewal.
+// acquire's counter also counts the requests of those renewals. For example, if that counter grows
+// from 2 to 3 during a renewal, the renewal has sent one request.
 type requestCounter struct {
 	// The embedded integer is the number of requests so far.
 	atomic.Int32
-	// health tells whether a slow server may have inflated the count.
+	// The field health tells whether the server was slow during the call. A lock repeats requests
+	// that time out, so the count may then be too high.
 	health *serverHealth
 	// The true time at which the call began.
 	from time.Duration
@@ -43,10 +44,9 @@ type requestCounter struct {
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// The field "answered" has the key and the expected revision of the last CompareAndSwap that
-	// succeeded or conflicted. It is nil if there was none. After a success or a conflict, the key
-	// does not have the expected revision. So no other write that expects that revision can be
-	// applied.
+	// The field "answered" has the key and the expected revision of the last CompareAndSwap of the
+	// lock's record that succeeded or conflicted. It is nil if there was none.
+	// countingStore.CompareAndSwap uses it to recognize another copy of the same write.
 	answered atomic.Pointer[version]
 }
 
@@ -70,9 +70,10 @@ func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *req
 // extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
 func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
 
-// The method "since" is like "sent", but counts only the requests of a renewal or of another
-// operation that reuses the counter of an earlier call. "from" is the true time at which the
-// operation began, and "before" is the counter's value at that time.
+// The method "since" returns the number of requests of an operation that shares n with an earlier
+// call, as a renewal does with its acquire. The parameter "from" is the true time at which the
+// operation began, and the parameter "before" is the value that n had at that time. The result is 0
+// if a slow server may have caused extra requests.
 func (n *requestCounter) since(from time.Duration, before int32) int32 {
 	if !n.health.healthySince(from) {
 		return 0
@@ -81,9 +82,12 @@ func (n *requestCounter) since(from time.Duration, before int32) int32 {
 }
 
 // A serverHealth tracks whether a real server has recently left a request without a response.
-// Request counts from such a time say nothing about the lock: on a slow server, requests time out
-// even without a fault, and the lock repeats them. A write that timed out may also be applied late,
-// and then disturb all clients for up to one ttl.
+// Request counts from such a time say nothing about the lock. On a slow server, requests time out
+// even without a fault, and the lock repeats them.
+//
+// One timeout can affect all clients for a ttl. For example, a write of c0 times out, and c0 gives
+// up its acquire. The server applies the write late, so the lock is now taken, and nobody releases
+// it. All other clients must wait until that lease expires.
 //
 // The simulator needs no such tracking, because only faults delay its responses.
 type serverHealth struct {
@@ -137,12 +141,14 @@ func (s countingStore) count(ctx context.Context) *requestCounter {
 func (s countingStore) observe(n *requestCounter, key string, err error) {
 	s.health.observe(err)
 	n.observe(err)
-	// A response about the lock's record ends any doubt about an earlier write. A response about an
-	// auxiliary key, such as a waiter's ticket, says nothing about the record.
+	// A response about the lock's record ends any doubt about an earlier write, because it shows the
+	// client the state of the record. A response about an auxiliary key does not. An auxiliary key
+	// is any other key that the lock uses, such as a waiter's ticket.
 	//
-	// In a shared acquire, a response about an auxiliary key ends the doubt too. A reader has the
-	// lock only while its own auxiliary key exists. So a reader can make its write of the record
-	// harmless by deleting that key, without looking at the record again.
+	// The exception is an acquire in shared mode, because a reader has the lock only while an
+	// auxiliary key of its own exists. For example, the reader c0 writes the record, and the reply
+	// is lost. c0 gives up and deletes its auxiliary key. Now c0 certainly does not have the lock,
+	// whether or not the write was applied.
 	if n != nil && isAnswer(err) && (n.shared || !lock.IsAuxiliary(key)) {
 		n.inDoubt.Store(false)
 	}
@@ -205,8 +211,10 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	if n == nil || lock.IsAuxiliary(key) {
 		return rev, err
 	}
-	// A write without a response is in doubt, unless the lock sent the write twice and the other
-	// copy has succeeded or conflicted. The unanswered copy can then no longer be applied.
+	// A write without a response is in doubt, unless another copy of the same write has succeeded or
+	// conflicted. For example, c0 sends a write that expects revision 5. The reply is slow, so c0
+	// sends a second copy, which succeeds or conflicts. Either way, the record no longer has
+	// revision 5. So when the first copy ends without a response, it can no longer be applied.
 	if err == nil || errors.Is(err, lock.ErrConflict) {
 		n.answered.Store(&version{key, old})
 	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {

@@ -26,9 +26,11 @@ type counters struct {
 	// fenced is the counter that checks fencing tokens. It rejects an access whose token is less
 	// than counters.token.
 	fenced int64
-	// token is the greatest fencing token that any read has carried. If it were raised only by
-	// writes, a former holder could still write between the new holder's read and the new holder's
-	// write.
+	// The field token is the greatest fencing token that any read has carried.
+	//
+	// It would not be enough to raise the token at writes. For example, the former holder c0 and the
+	// new holder c1 have both read the value 7. c1 has not written yet, so c0's write of 8 would be
+	// accepted. c1 would then write 8 too, and one increment would be lost.
 	token uint64
 }
 

@@ -20,7 +20,7 @@ type Run struct {
 	fail func(error)
 	// resource is what holders read and write under the lock.
 	resource *resource
-	// health records how long ago a real server last failed to respond to a request.
+	// The field health tracks whether a real server has recently failed to respond to a request.
 	health serverHealth
 	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
 	// needs no mutex, because the simulator runs one goroutine at a time.
@@ -59,12 +59,13 @@ func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Durat
 // Promises returns what the subject promises with the settings of the run.
 func (r *Run) Promises() history.Promises { return r.promises }
 
-// Note adds e to the history. If e.At is 0, the event gets the current time. Outside a probe, Note
-// drops the events that only a probe needs.
+// Note adds e to the history. If e.At is 0, the event gets the current time. If the run is not a
+// probe, Note drops the events that only a probe needs.
 func (r *Run) Note(e history.Event) {
 	switch {
 	case e.Op.OfProbe() && e.Op != history.OpFault && !r.scenario.Kind.IsProbe():
-		// Drop the event. The case leaves out OpFault, because every kind of run records its faults.
+		// Drop the event. OfProbe is true for OpFault too, but such events are kept, because every
+		// kind of run records its faults.
 	case e.At == 0:
 		r.add(e)
 	default:

@@ -15,8 +15,8 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	env := m.Env()
 	c = &Client{run: r, m: m, index: env.Client, rt: env.Runtime, env: env, grants: map[subject.Lease]*Grant{}}
 
-	// Set up c.env, which the subject receives, so that the history records the subject's renewals
-	// and r.health counts its requests.
+	// Set up c.env, which the subject receives. The subject reports its renewals to c, which records
+	// them. It sends its requests through a countingStore, which counts them.
 	c.env.Observe = c
 	c.env.Store = countingStore{env.Store, &r.health}
 	c.env.Fail = func(err error) {
@@ -51,8 +51,9 @@ func (o oracle) Record(key string) []byte {
 	return rec.Value
 }
 
-// Local returns the time on the client's clock. Unlike the runtime's Now method, it never lets the
-// simulator switch to another goroutine.
+// Local returns the time on the client's clock. The runtime's Now method returns that time too, but
+// the simulator may switch to another goroutine during a call of Now. It never does so during a
+// call of Local.
 func (o oracle) Local() time.Duration { return o.node.Local() }
 
 // Wall returns the time that the client's wall clock would show if that clock were exact.

@@ -17,9 +17,12 @@ type Behavior string
 // The behaviors.
 //
 // Impatient, ShortLived, CrashLooping and Busy are called hasty. A hasty client follows the
-// Workload until Scenario.HasteAt, and from then on takes very short turns. The lock's record then
-// often changes between a distant client's read and its write. That tests whether a distant holder
-// can still renew its lease.
+// Workload until the time Scenario.HasteAt, and from then on takes very short turns.
+//
+// Hasty clients test whether a holder that is far from the store can still renew its lease. For
+// example, the holder c0 reads the lock's record, and then writes it on the condition that it has
+// not changed. Meanwhile the hasty c1 has changed the record by beginning or ending a wait. So c0's
+// write fails, and this may happen again and again until c0's lease expires.
 const (
 	// Lingering clients hold some of their leases for so long that the leases must be renewed.
 	Lingering Behavior = "lingering"
@@ -44,11 +47,13 @@ const (
 var behaviors = []Behavior{Lingering, Occasional, Hurried, Solitary, Impatient, ShortLived, CrashLooping, Busy}
 
 const (
-	// maxHandshake is the upper limit for Variant.Handshake, the number of round trips that open a
-	// connection. TCP, TLS and a login together need fewer.
+	// maxHandshake is the upper limit for Variant.Handshake, which is the number of round trips that
+	// it takes to open a connection. The limit is generous: a real connection with TCP, TLS and a
+	// login needs fewer.
 	maxHandshake = 12
-	// tripsPerConnect limits how slowly a connection opens in a scenario from Draw. Opening takes
-	// at most this many times MaxRoundTrip, the longest round trip that the subject promises to
-	// tolerate. The limit allows one round trip each for TCP, TLS and a login.
+	// tripsPerConnect limits how long it takes to open a connection in a scenario that Scenario.Draw
+	// generates. A subject promises to tolerate round trips up to a certain length
+	// (history.Promises.MaxRoundTrip). Opening a connection takes at most about tripsPerConnect
+	// times that length, which allows one such round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3
 )
