@@ -27,13 +27,14 @@ const (
 
 // Stalls.
 
-// LongStall is a threshold for the total length of stalls. Stalls that take longer may cost a
-// correct lock its lease, because a holder that renews two thirds into its lease has only the last
+// LongStall is the total length of stalls beyond which even a correct lock may lose its lease. It
+// is a third of the lease, because a holder that renews two thirds into its lease has only the last
 // third to spare. The checker, the workloads and package explore all use this threshold.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
-// RequestHeadroom is the part of a request's timeout that a healthy server leaves unused. A stall
-// that is longer than this headroom may make a request time out.
+// RequestHeadroom is how long the host may stall during a request without making the request time
+// out. It is half the timeout, on the assumption that a healthy server replies within the other
+// half.
 func RequestHeadroom(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
 // Leases.
@@ -42,40 +43,51 @@ func RequestHeadroom(requestTimeout time.Duration) time.Duration { return reques
 // so that the lease survives a renewal that fails.
 func renewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 
-// ShortestFixedLease is how long a lease of the given length must last if nobody renews it. It may
-// end a tenth early, because clocks drift.
+// ShortestFixedLease is the least time for which a correct lock keeps a lease of the given length
+// if nobody renews it. The result is a tenth less than that length, to allow for clocks that drift.
 func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 10 }
 
-// ShortestRenewedLease is how long a lease of the kind history.Renewed must last after its grant, if
-// the holder crashes before it can renew. That is less than the ttl, because some libraries tie all
-// leases of a client to one session with the store. The session may already be halfway to its expiry
-// at the time of the grant.
+// ShortestRenewedLease applies to a lock that renews its leases in the background
+// (history.Renewed). It is the least time for which a correct lock keeps a lease if the holder
+// crashes right after the grant.
+//
+// The result is only half the ttl, because some libraries do not renew each lease. They renew one
+// session with the store, and all leases of the client expire with that session. The session may
+// already be halfway to its expiry at the time of the grant.
 func ShortestRenewedLease(ttl time.Duration) time.Duration { return ttl / 2 }
 
-// OldestGrantRequest limits how far back the start of a lease is dated from the return of its
-// acquire. The checker assumes that a lease starts with the last request of the acquire. That date
-// needs a limit, because the request may be a watch, sent long before the lock became free.
+// OldestGrantRequest is a limit for the checker's estimate of when a lease started. The checker
+// assumes that the lease started with the last request of the acquire, but at most
+// OldestGrantRequest before the acquire returned.
+//
+// The limit is needed because a request may wait in the server. For example, c0 sends one request,
+// and the server grants it the lock a minute later. c0's lease is then new, and not a minute old.
 func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 
-// LeaseStartSlack is how long before the last request of an acquire its lease may have started. An
-// attempt may take several requests, and the lease may count from the first of them.
+// LeaseStartSlack is how much earlier than the last request of an acquire the lease may have
+// started. An acquire may need several requests to take a free lock, and the lease may count from
+// the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// TakeoverWindow is how long after the end of a fault a takeover can still be blamed on that fault.
-// After that time, the holder has had the chance to renew its lease again. The argument is
-// [Timing.Expiry].
+// TakeoverWindow is how long after the end of a holder's fault a takeover can still be blamed on
+// that fault. The argument is [Timing.Expiry].
+//
+// For example, c0 holds the lock and is paused for longer than the ttl. If c1 is granted the lock
+// soon after the pause, the pause explains that. If c1 is granted it only much later, the pause is
+// no excuse, because c0 has had time to renew its lease or to learn that the lease is gone.
 func TakeoverWindow(expiry time.Duration) time.Duration { return 2 * expiry }
 
-// Tied reports whether the profile m shows a lock that ends with its holder's connection or process.
-// A crash frees such a lock long before the ttl has passed, so m.Takeover and m.Lease are both far
-// below the ttl.
+// Tied reports whether the profile m shows a lock that ends with its holder's connection or
+// process. m.Takeover is how soon after a holder's crash another client got the lock, and m.Lease
+// is the measured length of the lease. Both are far below the ttl for such a lock, because a crash
+// frees it almost at once.
 func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
 
 // MeasuredLeaseKind returns the kind of lease that the profile m suggests. The result is only
-// advice to the user. The checker makes allowances for the declared kind of lease, and never for
-// the measured kind.
+// advice to the user. The checker judges a lock by the kind of lease that the lock declares, and
+// never by the measured kind.
 func MeasuredLeaseKind(m history.Profile, ttl time.Duration) history.LeaseKind {
 	switch {
 	case m.Permanent:
@@ -94,8 +106,10 @@ func MeasuredLeaseKind(m history.Profile, ttl time.Duration) history.LeaseKind {
 // recorded only after the fault has been undone.
 func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
-// ShortestWait is how long a blocking acquire must wait before it may report that the lock is held.
-// An acquire that gives up sooner has not even waited for its next poll.
+// ShortestWait is the least time for which a blocking acquire must wait for a lock that another
+// client holds. After that time, the acquire may give up and return a refusal. pollEvery is the
+// interval at which a waiter should check the lock, so an acquire that gives up sooner has not even
+// waited for its second check.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
 // Timing has the limits that depend on a lock's profile. The script of a probe takes the lengths of
@@ -107,7 +121,7 @@ type Timing struct {
 	// Lease is the assumed length of one lease. For a lock that does not renew by itself, it is the
 	// measured length, if there is one. Otherwise it equals Period.
 	Lease time.Duration
-	// ShortestLease is how long a lease that is not renewed must last.
+	// ShortestLease is the least time for which a correct lock keeps a lease that is not renewed.
 	ShortestLease time.Duration
 	// Expiry is how long a waiter may need to take over from a holder that does not renew.
 	Expiry time.Duration
@@ -135,42 +149,50 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 		t.Lease = m.Lease.D()
 	}
 
-	// A lease must last for nearly the ttl, or for nearly its measured length if that is longer. A
-	// second is taken off the measured length, because some servers round a lease up to whole
-	// seconds.
+	// A lease must last for nearly the ttl, or for nearly its measured length if that is longer.
+	// Take a second off the measured length, because some servers round the end of a lease up to a
+	// whole second. The lease that was measured may thus have been up to a second longer than the
+	// next one will be.
 	t.ShortestLease = ShortestFixedLease(max(ttl, m.Lease.D()-time.Second))
 
 	// A hand-off may take twice as long as it did when it was measured.
 	slowHandOff := 2 * m.HandOff.D()
-	// A waiter that polls may need a whole polling interval to notice a free lock. The measured
-	// hand-off may not show that, because the waiter may have happened to poll at once.
+	// The variable "notice" is how long a waiter may need to notice that the lock is free. A waiter
+	// that polls may need a whole polling interval. The measured hand-off can be much shorter than
+	// that, because the measured waiter may have happened to poll just after the release.
 	notice := max(slowHandOff, min(m.PollEvery.D(), t.Period))
 
 	// A takeover may take one and a half times as long as usual, because servers expire leases late.
 	t.Expiry = 3*t.Period/2 + notice
 
-	// Release and WakeUp must end well before the lease does. Otherwise the expiry of the lease
-	// would hide a release that freed nothing, or a waiter that missed the release.
+	// Keep Release and WakeUp well below the length of a lease, so that an expiry cannot hide a
+	// bug. For example, c0's release frees nothing, and c1 gets the lock only when c0's lease
+	// expires. With a limit as long as the lease, c1 would seem to have got the lock in time.
 	t.Release = t.Period / 4
 	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
 
-	// Allow the time for a release and a wake-up, but cap it. A limit above ShortestLease would hide
-	// that a waiter had to wait for an expiry. The cap is higher only if a waiter needs more than
-	// ShortestLease to notice a release.
+	// Unblock allows the time for a release and a wake-up, but normally at most ShortestLease. With
+	// a longer limit, a waiter that had to wait for an expiry would seem to be in time. The
+	// exception is a waiter that is slow to notice a free lock: it may take t.Release+notice, even
+	// if that is more than ShortestLease.
 	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.
 	t.Silence = 3 * t.Period
 
-	// Estimate how far into its lease a holder renews. Use the measured interval, or half the ttl if
-	// no renewal was seen. Keep the estimate between a third and two thirds of the ttl.
+	// To compute Brief, first estimate how far into its lease a holder renews. Use the measured
+	// interval, or half the ttl if no renewal was seen. Keep the estimate between a third and two
+	// thirds of the ttl.
 	renewalDue := min(max(cmp.Or(m.RenewEvery.D(), ttl/2), renewalInterval(ttl)), 2*ttl/3)
-	// In the worst case, a fault begins just when a renewal is due. After the fault, the holder needs
-	// a sixth of the ttl to renew. A brief fault may take the rest of the ttl.
+	// In the worst case, a fault begins just when a renewal is due, so that ttl-renewalDue is left
+	// of the lease. A fault is brief if it still leaves the holder a sixth of the ttl in which to
+	// renew.
 	t.Brief = ttl - renewalDue - ttl/6
 
-	// A write whose outcome is unknown may block the lock for one Period, and its retry for another.
-	// Double those two Periods as a margin, and add the time to notice the free lock.
+	// An acquire may be blocked by its own writes. For example, c0's write takes the lock, but the
+	// reply is lost. The lock then stays taken for one Period, although c0 does not know that it is
+	// the holder. The same may happen to c0's retry. Double those two Periods as a margin, and add
+	// the time to notice the free lock.
 	t.livenessTimeout = 4*t.Period + notice
 	return t
 }
@@ -210,8 +232,9 @@ func (t Timing) CallLimit(scope FaultScope) time.Duration {
 }
 
 // TakeoverLimit returns how long to wait for the lock of a crashed holder, when the time of a
-// takeover is not known yet. If the lock tells its holder when a lease ends, the limit is derived
-// from the length of the lease. Otherwise it is a generous constant.
+// takeover is not known yet. If the lock tells its holder when a lease ends (m.Deadline), the
+// length of the lease is known, and the limit is the liveness timeout for such a lease. Otherwise
+// the limit is a generous constant.
 func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 	if m.Deadline {
 		return NewTiming(m, max(ttl, m.Lease.D())).LivenessTimeout(ThisClient)
@@ -226,8 +249,9 @@ func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 
 // longestWorkGap is the longest gap between two units of work across which a replica is assumed to
-// have kept the lock. It is half the ttl, because in a longer gap the replica could have lost the
-// lock and got it back. For a replica that works rarely, it is longestUsualGap instead.
+// have kept the lock. It is normally half the ttl, because in a longer gap the replica could have
+// lost the lock and got it back. But it is at least longestUsualGap, so that a replica that works
+// rarely does not seem to lose the lock between any two units.
 func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	if w.Job {
 		// A job takes the lock once, works, and exits, so it has the lock across any gap.
@@ -237,8 +261,9 @@ func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 }
 
 // ReplicaNotice is how long a replica may go on working after it has lost its lease during a pause.
-// The time counts from the replica's first request after the pause. It is one interval between
-// renewals, because the next renewal must reveal the loss.
+// The time counts from the replica's first request after the pause, because the reply to that
+// request can tell the replica of the loss. The limit is one interval between renewals, because the
+// replica must learn of the loss at the latest when its next renewal fails.
 func ReplicaNotice(ttl time.Duration) time.Duration { return renewalInterval(ttl) }
 
 // WorkLimit returns how long it may take until some replica works, once no fault prevents that.
@@ -257,58 +282,69 @@ func TaskTimeout(p *history.Params) time.Duration {
 	m := *p.Profile
 	limit := WorkLimit(m, p.TTL)
 	if p.Contract.Lease == "" {
-		// No kind of lease is declared, so only the measured takeover says how long a lease lasts. That
-		// one takeover may have been unusually fast, because many task queues look for expired leases
-		// only now and then.
+		// The application does not declare a kind of lease, so the length of its lease is known
+		// only from one measured takeover. Other takeovers may take much longer, because many task
+		// queues look for expired leases only now and then, and the measured lease may have expired
+		// just before such a check. So allow at least TakeoverLimit.
 		limit = max(limit, TakeoverLimit(m, p.TTL))
 	}
 	return limit + m.Work.Tasks.Length.D()
 }
 
-// TaskMargin returns how long a replica may own a task without running it, both before the task
-// begins and after the task ends. Replicas fetch tasks in advance, and acknowledge them in batches.
-// The margin is one [Timing.Period], but at most StartupTime. p.Profile must not be nil.
+// TaskMargin returns the longest time between a replica's claim of a task and the beginning of the
+// task. The same limit applies between the end of the task and its acknowledgment. These delays
+// arise because replicas fetch tasks in advance, and acknowledge them in batches. The margin is one
+// [Timing.Period], but at most StartupTime. p.Profile must not be nil.
 func TaskMargin(p *history.Params) time.Duration {
 	return min(NewTiming(*p.Profile, p.TTL).Period, StartupTime)
 }
 
 // Promises: the guarantees that a lock declares in history.Promises.
 
-// LongestReportedLease applies when a refused acquire reports how much is left of the holder's
-// lease. It is the longest time that may be reported, and exceeds the ttl by the drift of two
-// clocks, the holder's and the caller's.
+// LongestReportedLease applies when a lock tells a client how much is left of another client's
+// lease, for example in the error of a refused acquire. It is the longest time that the lock may
+// report.
+//
+// The limit is the ttl plus margins. Two clocks are involved, the holder's and the caller's, and
+// each may drift by p.MaxDrift() during one ttl. p.NoticeSlack is how late a holder may learn that
+// its lease has ended.
 func LongestReportedLease(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + p.NoticeSlack
 }
 
-// LongestOwnLease is the longest validity that a holder may report right after a renewal. For a
-// later report, the checker subtracts the true time since the renewal. The holder measures that
-// time on its own clock, which may drift. So this limit exceeds LongestReportedLease by the drift
-// of one more clock.
+// LongestOwnLease applies when a holder asks how much is left of its own lease. It is the longest
+// time that the lock may report right after a grant or renewal.
+//
+// For a later report, the checker lowers the limit by the true time that has passed since then. But
+// the holder measures that time on its own clock, which may run slow, and so may report too much.
+// The limit therefore has one more p.MaxDrift() than LongestReportedLease.
 func LongestOwnLease(p *history.Params) time.Duration { return LongestReportedLease(p) + p.MaxDrift() }
 
 // WaitToSeeHolder is how long an acquire must have waited before it is expected to know that the
 // lock is held. A shorter wait may have ended before the first reply came.
 func WaitToSeeHolder(ttl time.Duration) time.Duration { return ttl / 4 }
 
-// HeldBeforeWait is how long a client must already have held the lock when another client's acquire
-// begins. Only then is the acquire expected to report that holder. The acquiring client may not yet
-// have heard of a more recent grant.
+// HeldBeforeWait applies to an acquire that times out, and that should then report that the lock is
+// held. For example, c1's acquire times out while c0 holds the lock. The checker requires that
+// report only if c0 got the lock at least HeldBeforeWait before c1's acquire began, because c1 may
+// not yet have heard of a more recent grant.
 func HeldBeforeWait(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // QuietAfterHealing is how long after the end of all faults a lock may still be taken because of
-// them. A delayed request may still acquire the lock up to one ttl after the faults, and its lease
-// lasts for another ttl.
+// them. For example, a fault delays the write with which c0 acquires the lock. The write may arrive
+// up to one ttl after the faults have ended. It then creates a lease that lasts for another ttl.
 func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
 
 // Failover is how long a waiter may need to take over from a crashed holder in a random run. The
-// waiter waits for one ttl plus the drift of two clocks, polls once more, and then reads and
-// writes.
+// waiter first lets the holder's lease expire. That takes one ttl, plus a margin for the drift of
+// both clients' clocks. Up to one polling interval may pass before the waiter looks at the lock
+// again. It then needs two round trips, to read the record and to write it.
 func Failover(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
 }
 
-// LongestRetryGap is the longest gap between two acquires of a client that count as one wait for the
-// lock. waitLimit is the time limit for such a wait. A client that leaves longer gaps cannot be
-// expected to get the lock within waitLimit.
+// LongestRetryGap applies to a client that waits for a lock by acquiring again after each failure.
+// The checker counts such a series of acquires as one wait, which must succeed within waitLimit. A
+// gap of more than LongestRetryGap between two acquires begins a new wait, because the lock is not
+// to blame if a client that rarely asks has to wait long.
 func LongestRetryGap(waitLimit time.Duration) time.Duration { return waitLimit / 2 }

@@ -19,12 +19,12 @@ type WorkInterval struct {
 	From, To time.Duration
 	// Units has the time of each unit of work.
 	Units []time.Duration
-	// After is the time of the process's last unit of work before From. If there is none, it is the
-	// time at which the process started.
+	// The field After is the start of the gap that precedes this interval. It is the time of the
+	// process's previous unit of work or, if there is none, the time at which the process started.
 	After time.Duration
-	// MayContinue reports that only a stall of the host separates this interval from the previous
-	// interval of its process. The gap between the two, minus the stalls, is at most longestWorkGap.
-	// So the two may really be one interval.
+	// MayContinue reports that this interval may really be a continuation of the process's previous
+	// interval. The gap between the two is longer than longestWorkGap, but only because the host
+	// stalled during the gap.
 	MayContinue bool
 }
 
@@ -36,8 +36,8 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 		return nil
 	}
 	longestGap := longestWorkGap(p.Profile.Work, p.TTL)
-	last := map[int]time.Duration{} // by client: when its process last worked, or else started
-	current := map[int]int{}        // by client: the index in all of its process's latest interval
+	last := map[int]time.Duration{} // by client: the time of its latest start or unit of work
+	current := map[int]int{}        // by client: the index of its latest interval since its latest start
 	for _, e := range h {
 		at := time.Duration(e.At)
 		switch e.Op {
@@ -64,9 +64,11 @@ func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	return all
 }
 
-// StallHidesOverlap reports whether one replica began to work during a gap in another's work, and
-// that gap may be due only to a stall of the host. The history then looks as if the lock had
-// changed hands twice, although both replicas may have acted as the holder at the same time.
+// StallHidesOverlap reports whether a stall of the host may have hidden an overlap of two replicas.
+//
+// For example, c0 works, the host stalls, c1 begins to work, and then c0 works again. The stall
+// splits c0's work into two intervals, so the lock seems to have passed from c0 to c1 and back. But
+// c0 may have acted as the holder all along, at the same time as c1.
 func StallHidesOverlap(p *history.Params, h history.Events) bool {
 	all := WorkIntervals(p, h)
 	return slices.ContainsFunc(all, func(w WorkInterval) bool {

@@ -25,11 +25,13 @@ type programState struct {
 	// "described" has the command and the capabilities of the client's program. It is nil if the
 	// subject is not a program.
 	described *subjects.Program
-	// fakeClock is set if a fault may offset the client's wall clock. It must be set before the
-	// process starts, because clockEnv uses it to decide whether the process needs libfaketime.
+	// fakeClock is set if a fault may offset the client's wall clock. A process's wall clock is
+	// offset through libfaketime, a library that must be loaded when the process starts. So
+	// fakeClock must be set before the client starts a process.
 	fakeClock bool
-	// lane selects the shared process in which the client's next incarnation runs; see pool.go. It
-	// has no effect if the client does not share a process.
+	// The field "lane" is the key by which a shared process is chosen for the client's next
+	// incarnation. Only clients with equal keys share a process; see pool.go. The field has no
+	// effect if the client has a process to itself.
 	lane lane
 
 	// mu guards the following fields.
@@ -40,12 +42,14 @@ type programState struct {
 	// client sends the messages of the subject protocol to the latest process. It is nil for an
 	// application.
 	client *program.Client
-	// "earlier" has the names of the probes that have already run in the same process.
+	// If the client runs in a shared process, the field "earlier" names the probes for which that
+	// process was used before the current probe.
 	earlier []string
 	// stops is the number of pause faults in effect. The client is paused while it is positive.
 	stops int
-	// stopped has the processes that the current pause has stopped. There can be several, because a
-	// client that restarts or reopens its lock during a pause moves to another process.
+	// The field "stopped" lists the processes that the current pause has stopped. There can be
+	// several, because the client may move to a new process during a pause, for example when it
+	// restarts. The new process is then stopped too.
 	stopped []*live.Process
 	// skew is the sum of the clock faults in effect.
 	skew protocol.ClockSkew
@@ -95,9 +99,10 @@ func (p *programState) resume() {
 	p.stopped = nil
 }
 
-// clockError returns nil if AddOffset is known to change the wall clock of the client's program.
-// Otherwise the error gives the reason and the remedy, and wraps errors.ErrUnsupported. To find out,
-// the first call for a subject may start an extra process of the program.
+// clockError returns nil if a fault is known to be able to offset the wall clock of the client's
+// program. Otherwise it returns an error that says why not, and that wraps errors.ErrUnsupported.
+// The first call for a subject may start an extra process of the program, to test whether
+// libfaketime works for it.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
@@ -146,7 +151,9 @@ func (p *programState) closeClock() error {
 	return errors.Join(p.wallErr, wall.Close())
 }
 
-// AddRate implements live.ClockFaults. It affects only a program with protocol.CanSetClock.
+// AddRate implements live.ClockFaults. It makes the client's clock run faster by ppm parts per
+// million. It has no effect unless the client is a program that can set its own clock
+// (protocol.CanSetClock).
 func (p *programState) AddRate(ppm int64) { p.addSkew(protocol.ClockSkew{RatePPM: ppm}) }
 
 // AddOffset implements live.ClockFaults.

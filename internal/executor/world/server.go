@@ -28,8 +28,9 @@ type Server struct {
 	secrets *redact.Redactor
 	// pool has the child processes that the clients of several worlds share.
 	pool pool
-	// A world's proxies may stay open for a while after Live.Close has returned. "closing" counts
-	// the worlds in that state.
+	// The field "closing" counts the worlds that have been closed, but whose proxies are still
+	// open. A shared process outlives a world and may go on connecting to that world's proxies, so
+	// the proxies stay open until the process has ended.
 	closing sync.WaitGroup
 }
 
@@ -37,9 +38,9 @@ type Server struct {
 // because its server did not start in time.
 var ErrOpen = errors.New("cannot open backend")
 
-// OpenServer opens the backend that the scenario names, with a new namespace for the data. The last
-// argument lists the available backends; see backend.Find. OpenServer returns an error if the
-// subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
+// OpenServer opens the backend that the scenario names, with a new namespace for the data. The
+// parameter kinds lists the available backends; see backend.Find. OpenServer returns an error if
+// the subject cannot run on that backend. If OpenServer succeeds, the caller must close the Server.
 func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenario, kinds []backend.Kind) (*Server, error) {
 	k, err := backend.Find(kinds, s.Backend)
 	switch {
@@ -55,9 +56,10 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 		Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()),
 		PingEvery: s.TTL.D() / 2,
 	}
-	// Ask for a server whose clock can be set only if the run may need one, because such a server is
-	// slower. A random run never sets the server's clock. A lock that uses a Store never depends on
-	// that clock.
+	// A server whose clock can be set is slower, so ask for one only if two conditions hold. The
+	// run must be a probe, because a random run never sets the server's clock. And the subject must
+	// open its own connections (RealServer), because a lock that uses a Store never depends on the
+	// server's clock.
 	o.ClockFaults = s.Kind.IsProbe() && subject.RealServer
 	// Each probe of an application has a server of its own, which needs a settable clock only if
 	// the probe's fault sets that clock.
@@ -102,8 +104,8 @@ func errNeedsStore(s scenario.Scenario) error {
 }
 
 // rawStore returns the given store as a subject.RawStore, which adds unconditional writes to
-// lock.Store. The given store is nil if the backend has no Store. rawStore returns an error if the
-// subject needs a kind of write that the store lacks.
+// lock.Store. It returns an error if the subject needs a kind of write that the store lacks. If the
+// backend has no Store, the caller passes nil.
 func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (subject.RawStore, error) {
 	if store == nil {
 		if !tested.RealServer {

@@ -22,7 +22,8 @@ type Sim struct {
 	config Config
 	// log is the log of requests. It is nil if config.Log is LogNothing.
 	log *wire.Log
-	// "fail" cancels the context that Run gives to its callback, "main". It is nil before Run.
+	// The field "fail" cancels the context that Run passes to its parameter main(). It is nil until
+	// Run is called.
 	fail context.CancelCauseFunc
 	// facts collects two things that the simulator reports during the run: the clients' writes, and
 	// any tampering with records.
@@ -84,8 +85,10 @@ func variantConfig(v *scenario.Variant) sim.Config {
 // context has ended. Simulating that long takes a few milliseconds of real time.
 const ctxCheckInterval = 5 * time.Minute
 
-// Run implements World. If the subject loops forever, or blocks on anything other than its Runtime
-// and its Store, Run returns an error that wraps sim.ErrStuck, and main never returns.
+// Run implements World. The simulator runs one goroutine at a time, and can switch to another only
+// when the subject calls its lock.Runtime or its Store. If the subject loops forever or blocks on
+// anything else, the simulation cannot go on. Run then returns an error that wraps sim.ErrStuck,
+// without waiting for main() to return.
 func (w *Sim) Run(ctx context.Context, main func(context.Context, lock.Runtime)) error {
 	s := w.config.Scenario
 	running, fail := context.WithCancelCause(ctx)
@@ -214,10 +217,14 @@ func (m *simMachine) Choose(stream string, n uint64) uint64 { return m.w.Choose(
 
 func (m *simMachine) Access(ctx context.Context, f func()) error { return m.RoundTrip(ctx, f) }
 
-// Watch implements Machine. It calls "poll" from two places. An alarm of the simulator calls it at
-// the exact instant at which the lease expires, even if the client is paused then. In addition, a
-// task (a simulated goroutine) of the client waits until the lock reports the end of the lease,
-// calls "poll" once, and exits.
+// Watch implements Machine. A lease can end in two ways, so poll() is called from two places.
+//
+// The lease may reach its deadline. For that case, Watch sets an alarm, which is a timer of the
+// simulator. The alarm calls poll() at the exact instant of the deadline, even if the client is
+// paused then.
+//
+// Or the lock may report that the lease is lost. For that case, Watch starts a task (a simulated
+// goroutine) on the client, which waits for the report, calls poll() once, and exits.
 func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch {
 	armed := false
 	var stop func() bool // cancels the latest alarm
@@ -237,9 +244,10 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 			}
 		})
 	}
-	// Let the first alarm go off at once, and look up the expiry in that alarm. Looking it up here
-	// would be unsafe: the client could be paused between the look-up and setting the alarm, and an
-	// expiry during that pause would be noticed too late.
+	// Set the first alarm for the present instant, and let that alarm call nextExpiry. Do not call
+	// nextExpiry here, because this code runs on the client, which a fault may pause before it has
+	// set the alarm. An expiry during that pause would be noticed too late. An alarm cannot be
+	// paused.
 	arm(m.Local())
 	rt := m.Runtime()
 	lost := l.Lost()
@@ -250,9 +258,9 @@ func (m *simMachine) Watch(l subject.Lease, poll func() bool, nextExpiry func() 
 	return Watch{Rearm: arm, Stop: func() { stop() }}
 }
 
-// ReachedAt implements Machine. The time that it returns is simply the current true time. That is
-// exact for the expiry of a lease, because the alarm of Watch polls the lease at the very instant
-// at which it expires.
+// ReachedAt implements Machine. It does not work out when the client's clock showed the given local
+// time, and simply returns "now". That is exact if the local time is the deadline of a lease,
+// because Watch polls the lease at the very instant of its deadline, and that poll calls ReachedAt.
 func (m *simMachine) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	return now, m.Local() >= local
 }

@@ -27,12 +27,14 @@ type slot struct {
 	clock *live.Clock
 	// "faults" makes the client's calls of its Store fail or wait while a fault lasts.
 	faults *live.StoreFaults
-	// proxies has one proxy for each server. It is empty if the backend has no network.
+	// proxies has one proxy for each of the backend's servers; a cluster has several. It is empty
+	// if the backend has no network.
 	proxies []*live.Proxy
 	// files traces the client's system calls on the shared directory. It is nil if those calls are
 	// not traced.
 	files *live.Files
-	// parked is set while the client is down and waits for the next call of Live.Run to start it.
+	// The field "parked" is set if the client is down and the next call of Live.Run is to start it.
+	// That is the state of a new client, and of client 0 after Live.ParkVictim.
 	parked bool
 	// program tracks the client's child processes, if the subject is a program or an application.
 	program programState
@@ -74,9 +76,9 @@ type incarnation struct {
 	process *live.Process
 	// seat is the incarnation's place in a shared process, or nil if it has none.
 	seat *seat
-	// "killed" is set when the incarnation ends. At that moment, incarnation.Open (machine.go) may
-	// be starting a program. Open checks the flag after the start, and ends the new program if the
-	// flag is set.
+	// The field "killed" is set when the incarnation ends. At that moment, incarnation.Open
+	// (machine.go) may be starting a child process, which cannot be killed yet. So Open checks this
+	// field after the start, and kills the new process if the field is set.
 	killed bool
 
 	// mu guards the following fields.
@@ -87,8 +89,9 @@ type incarnation struct {
 	ended bool
 }
 
-// connect returns a new incarnation that is connected to the backend but not yet booted. For a
-// program or an application it opens no connection, because the child process connects by itself.
+// connect returns a new incarnation that is connected to the backend. No client code runs on it
+// until its method boot is called. For a program or an application, connect opens no connection,
+// because the child process connects by itself.
 func (s *slot) connect() (_ *incarnation, err error) {
 	l := s.run
 	connection := &backend.Connection{Access: s.access, Close: func() {}}
@@ -140,8 +143,9 @@ func (in *incarnation) openEndpoints(access subject.Credentials) error {
 		return err
 	}
 	if termination != nil {
-		// If the probe of an application aims its fault at one request, allow only HTTP/1. With
-		// HTTP/2, requests share a connection, and the fault would delay the other requests too.
+		// If the subject is an application and the probe's fault is to hit a single request, allow
+		// only HTTP/1. With HTTP/2, concurrent requests share a connection, so a fault that delays
+		// one of them would delay the others too.
 		termination.HTTP1 = l.replicaFault().AtRequest()
 	}
 	s := &in.server
@@ -189,9 +193,10 @@ func (s *slot) restart() {
 	}
 }
 
-// install makes the given incarnation the slot's current one, and reports whether it did. It
-// refuses if the client is down or already has an incarnation. That happens if the client crashed
-// again, and perhaps restarted, while the given incarnation was connecting.
+// install makes the given incarnation the slot's current one, and reports whether it did.
+//
+// The client may have crashed again while the given incarnation was connecting. The client is then
+// down, or has already restarted with another incarnation. In both cases install returns false.
 func (s *slot) install(in *incarnation) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,17 +265,18 @@ func (in *incarnation) end(crashed bool) {
 	// Kill a child process before closing the endpoints. Closing an endpoint resets its
 	// connections, and a process that was still alive could notice the reset and react to it.
 	seat := in.killProgram()
-	// Cut the connections first. Only then tell the subject, through its seat, runtime and Store,
-	// that its incarnation has ended. The subject could otherwise log out and free its lock, which
-	// a crashed client cannot do.
+	// Cut the connections first, and only then close the seat and kill the runtime and the Store.
+	// Those three steps let the subject notice that its incarnation has ended. If it were still
+	// connected, it could react by freeing its lock, which a crashed client cannot do.
 	for _, e := range in.endpoints {
 		e.Close()
 	}
 	seat.Close()
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
-	// A request that a fault has delayed must still reach the server after the crash, so the
-	// Store's connection stays open until all such requests have been delivered.
+	// Keep the Store's connection open until all requests that a fault has delayed are delivered.
+	// Such a request stands for a message that is already in the network, which would reach the
+	// server even if its sender crashed.
 	in.store.AfterDelayed(in.disconnect)
 }
 
@@ -283,7 +289,8 @@ func (in *incarnation) killProgram() *seat {
 	p.mu.Lock()
 	process := in.process
 	s := in.seat
-	// If the method Open is just starting a process, this flag makes Open kill that process.
+	// incarnation.Open may be starting a process that is not in in.process yet. Setting in.killed
+	// makes Open kill that process.
 	in.killed = true
 	p.mu.Unlock()
 	if process != nil {
@@ -315,8 +322,9 @@ func (s *slot) shutdown(ctx context.Context) (err error) {
 // by the end of the shutdown.
 var ErrNotStopped = errors.New("did not stop")
 
-// A taskGroup is like a sync.WaitGroup, except that it ignores goroutines that are submitted after
-// the waiting has begun. That happens if a client crashes just as the run ends.
+// A taskGroup is like a sync.WaitGroup, except that it starts no goroutine once wait has been
+// called. The live world uses one for the goroutines that crash and restart clients, because a
+// client may ask to crash while the world is already being closed.
 type taskGroup struct {
 	mu     sync.Mutex
 	closed bool

@@ -21,21 +21,22 @@ import (
 // A World runs clients and injects faults into them. All times in its methods are true times: they
 // count from the creation of the world, and no fault of a client's clock affects them.
 type World interface {
-	// Run starts the clients that are not running, calls main(), and returns when main() has
-	// returned. main() directs the run, and no fault affects it. Its context ends when ctx ends or
-	// Fail is called.
+	// Run starts the clients, calls main(), and returns when main() has returned. A live world may
+	// be run several times, and Run then starts only the clients that are not running. main()
+	// directs the run, and no fault affects it. Its context ends when ctx ends or Fail is called.
 	//
 	// main() must block only through the lock.Runtime that it is given, because the simulator
 	// cannot schedule any other kind of wait.
 	Run(ctx context.Context, main func(context.Context, lock.Runtime)) error
-	// Fail ends the run early, because the subject cannot be tested. It cancels the context that
-	// Run has passed to main(), with the error as the cause.
+	// Fail ends the run early. It is called when the test cannot go on, for example because a
+	// client cannot start. It cancels the context that Run has passed to main(), with the given
+	// error as the cause.
 	Fail(error)
 	// Now returns the current true time.
 	Now() time.Duration
-	// Inject starts the fault f, and returns a function that ends f. A fault that is aimed at a
-	// request first waits for that request. If this world cannot inject f, the error wraps
-	// errors.ErrUnsupported.
+	// Inject starts the fault f, and returns a function that ends f. Some faults, such as a lost
+	// reply, apply to one request, and take effect only when a client sends that request. If this
+	// world cannot inject f, the error wraps errors.ErrUnsupported.
 	//
 	// When f takes effect, the world calls fired(), which must not block.
 	Inject(f fault.Fault, fired func()) (end func() error, err error)
@@ -77,9 +78,11 @@ type Config struct {
 	Skewed []int
 }
 
-// Log selects what counts as a request in the log. It matters only if the lock uses a Store. The
-// requests of an external subject are always logged at its proxies. If the backend is a directory,
-// that subject's file calls are logged instead.
+// Log selects what the log of requests records for a lock that uses a Store.
+//
+// An external subject has no Store whose calls could be logged, so Log does not apply to it. The
+// world logs the requests that pass through that subject's proxies or, if the backend is a
+// directory, the subject's file calls.
 type Log int
 
 // The kinds of logs.
@@ -116,12 +119,12 @@ type Machine interface {
 	// argument "stream" names what is being chosen. Each stream is a separate sequence, so that one
 	// kind of choice does not depend on how many choices of another kind were made.
 	Choose(stream string, n uint64) uint64
-	// Access makes a round trip to the resource that the lock protects. f runs when the request
-	// arrives at the resource.
+	// Access imitates a request to a resource that the lock protects, such as a database. It calls
+	// f when the request arrives at the resource, and returns when the reply is back.
 	Access(ctx context.Context, f func()) error
 	// Watch makes the world call poll() whenever the lease l may have expired or been lost. Each
-	// such call is "a poll". poll() must record the state of the lease, and return false once that
-	// state can no longer change.
+	// such call is "a poll". poll() must record any change of the lease in the history. It must
+	// return false once no more polls are needed, for example because the lease is lost.
 	//
 	// nextExpiry() must return the local time at which the lease will expire, or false if no expiry
 	// lies ahead.
@@ -149,8 +152,8 @@ type Machine interface {
 // A Watch controls the polling that Machine.Watch has started for a lease. Each function is nil if
 // the world does not need it.
 type Watch struct {
-	// Rearm must be called when a lease that had expired becomes valid again. Its argument is the
-	// new expiry, in local time.
+	// Rearm must be called when a lease that had expired becomes valid again, for example because a
+	// late renewal has succeeded. Its argument is the new expiry, in local time.
 	Rearm func(until time.Duration)
 	// Stop ends the polling. It is called after the lease has been released.
 	Stop func()
@@ -180,8 +183,10 @@ type Facts struct {
 	// never saw, through no fault of its own.
 	//
 	// A client writes on the condition that the record still has the revision (version number) that
-	// the client has read. But a store that has lost a write may use a revision twice. The
-	// condition then holds although the record has changed.
+	// the client last saw. But a store that has lost a write may use a revision twice. For example,
+	// c0 writes revision 5, and the store loses that write. c1 then writes the record, which gets
+	// revision 5 again. c0's next write expects revision 5, so it succeeds and overwrites c1's
+	// record.
 	AmbiguousWrites []time.Duration
 
 	// Only the live world sets the following fields.

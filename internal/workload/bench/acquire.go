@@ -101,9 +101,9 @@ func (c AcquireConfig) Validate() error {
 		if !(r >= minRate && r <= maxRate) {
 			return fmt.Errorf("rate %v is not between %v and %v", r, minRate, maxRate)
 		}
-		// A partition in a benchmark recurs at a regular interval; see PartitionPeriod. At the rate
-		// r, taking the samples lasts c.Samples/r seconds. That time must cover at least one such
-		// interval, or all samples might fall between two partitions.
+		// A partition in a benchmark recurs at an interval of PartitionPeriod times its own length.
+		// At the rate r, it takes c.Samples/r seconds to collect the samples. That time must be at
+		// least one such interval, because otherwise all samples might fall between two partitions.
 		for _, f := range c.Faults {
 			if need := math.Ceil(r * (PartitionPeriod * size(f, fault.Partition)).Seconds()); float64(c.Samples) < need {
 				return fmt.Errorf("at rate %v it takes %.0f samples to be sure to meet a partition of %s",
@@ -254,9 +254,10 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// "acquire" starts the clients, and calls each(r, measure) for every row r of c. The function
-// "measure" takes the row's samples, and adds them to a tally that "each" chooses. That lets Peers
-// collect the samples of several runs in one tally.
+// The method "acquire" starts the clients, and calls the callback each() for every row of c. It
+// passes the row and a function measure(), which takes the row's samples and adds them to a tally.
+// The callback must call measure() with a tally of its choice. That choice lets Peers collect the
+// samples of several runs in one tally.
 func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
@@ -287,8 +288,8 @@ type acquirer struct {
 	duration time.Duration
 	// idleCycle is the median time of an acquire and release without faults.
 	idleCycle time.Duration
-	// currentCycle is the median time of an acquire and release under the current row's faults,
-	// not counting partitions.
+	// currentCycle is the median time of an acquire and release under the current row's faults. It
+	// is measured before the row's partitions, if any, begin.
 	currentCycle time.Duration
 	// limit is how long to wait for one call of a client in the current row.
 	limit time.Duration
@@ -298,8 +299,8 @@ const (
 	// warmUpTime is how long the clients acquire and release locks before anything is timed. It
 	// gives a JIT compiler, such as that of a JVM, time to optimize their code.
 	warmUpTime = time.Second
-	// warmUpCycles is the number of acquires and releases between two checks of whether the warm-up
-	// is over.
+	// warmUpCycles is how many times the method warmUp acquires and releases a lock before it
+	// checks again whether warmUpTime has passed.
 	warmUpCycles = 10
 )
 
@@ -321,8 +322,8 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		}
 	}
 
-	// Start the faults that last throughout, such as latency, and see how long an acquire and
-	// release take under them.
+	// Start the faults that last for the whole measurement, such as latency, and see how long an
+	// acquire and release take under them. The partitions, which recur, start further below.
 	steady, recurring := split(r.faults)
 	end, err := a.disturb(steady)
 	if err != nil {
@@ -335,8 +336,8 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 			return err
 		}
 	}
-	// A call may also have to wait out a partition, and wait until every other client has had the
-	// lock.
+	// Set the time limit for a call. Begin with the limit for acquiring a free lock. Add time for a
+	// partition to end, and for every competing client to have the lock once.
 	a.limit = a.callLimit() +
 		PartitionPeriod*size(r.faults, fault.Partition) +
 		time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
@@ -364,8 +365,8 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	return cmp.Or(a.Err(), err)
 }
 
-// A turn is one planned acquire in an uncontended case: the client that makes it, and the name of
-// the lock.
+// A turn, in this file, is one planned acquire in an uncontended case. It names the client that
+// makes the acquire, and the lock.
 type turn struct {
 	client int
 	lock   string
@@ -375,8 +376,9 @@ type turn struct {
 // countRequests. Each turn has a new lock, so that the turns cannot affect each other. For example,
 // a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
-// Unless the row has a fixed rate, "prepare" stops after half of a.duration. It may then return
-// fewer turns, but never fewer than two.
+// Preparing a turn may take an acquire and release, which can be slow. So the method stops after
+// half of a.duration, unless the user has set a rate. It may then return fewer turns, but never
+// fewer than two.
 func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
@@ -399,9 +401,9 @@ func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	return turns, nil
 }
 
-// countRequests makes the acquire of turn x, and adds to t a metric with the number of requests
-// that the client sent until the grant, unless that number is 0. No other acquire may be in
-// progress, because its requests would be counted too.
+// countRequests acquires and releases the lock of turn x, and counts the requests that the client
+// sent up to the grant. It adds the count to t as a metric, unless the count is 0. No other acquire
+// may be in progress, because its requests would be counted too.
 func (a *acquirer) countRequests(x turn, t *tally) {
 	from := a.Now()
 	times, _ := a.cycle(x.client, x.lock, a.limit)
@@ -423,11 +425,16 @@ const (
 	maxInFlight = 16
 )
 
-// paced measures an uncontended case. Each acquire has a lock of its own, and starts on a fixed
-// schedule even if earlier acquires have not returned. If each acquire waited for the previous one,
-// even a long outage would delay only a single sample, and would not show in the quantiles.
+// The method "paced" measures an uncontended case. Each acquire has a lock of its own, and starts
+// on a fixed schedule even if earlier acquires have not returned.
+//
+// The schedule makes an outage affect its fair share of the samples. If each acquire waited for the
+// previous one, even a long outage would delay only one acquire. One slow sample among many would
+// not show in the median or the 99th percentile.
 func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
-	// Choose the time between the starts of two acquires.
+	// Choose the time between the starts of two acquires. Without faults, each lock should be
+	// released well before the next acquire starts. If faults slow the acquires down, up to about
+	// maxInFlight of them may overlap.
 	interval := max(minInterval, 2*a.idleCycle, a.currentCycle/maxInFlight)
 	if slices.ContainsFunc(a.target.Backends, func(k backend.Kind) bool {
 		return k.Name == a.target.Backend && k.OneRecord
@@ -440,8 +447,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	if r.rate > 0 {
 		interval = time.Duration(float64(time.Second) / r.rate)
 	} else {
-		// Spread the acquires at least until w.least. If there is a recurring partition, they then
-		// cover the whole time from one partition to the next.
+		// If there is a recurring partition, the measurement must last until w.least, so that it
+		// covers the whole time from one partition to the next. Spread the acquires over that time.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
 	stopBaseline, err := a.startBaseline(r, interval)
@@ -464,8 +471,9 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	}
 
 	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline),
-	// unless an acquire got stuck. The host's speed may change during the run. So split the
-	// acquires and the writes into ten consecutive parts, and take a ratio for each part.
+	// unless an acquire was not granted in time. The host's speed may change during the run, so
+	// compare each acquire with writes from about the same time: split both into ten consecutive
+	// parts, and divide the medians of corresponding parts.
 	writes := roundMedians(stopBaseline())
 	acquires := roundMedians(t.samples)
 	if writes != nil && acquires != nil && t.stuck == 0 {
@@ -478,8 +486,8 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	return nil
 }
 
-// addAcquire adds the duration of an acquire to t. An acquire that was not granted in time gives no
-// sample. It is counted as stuck, unless the run has been interrupted.
+// addAcquire adds the duration of an acquire to t. An acquire that was not granted within a.limit
+// gives no sample. t counts it separately, as "stuck", unless the run has been interrupted.
 func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 	switch {
 	case times.Granted != 0:

@@ -22,7 +22,8 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 	best := t.measured.best(t.Needs)
 	switch {
 	case t.measured.broken():
-		// benchmark.finish puts "Two clients held the lock at once." before this sentence.
+		// Two clients held the lock at once, although no fault was injected. benchmark.finish
+		// begins the answer with "Two clients held the lock at once.", to which "That" refers.
 		return "That happened without any fault, so no setting is safe.", nil
 	case best == nil:
 		return t.reject("No setting works: every holder lost its lock before it was made to fail."), nil
@@ -45,7 +46,8 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
 	}
 
-	// The setting is confirmed. Add the configuration that the user can paste.
+	// The final trial has confirmed the setting. Add it to the result as text that the user can
+	// paste into a configuration.
 	for _, u := range best.uses {
 		t.Settings = append(t.Settings, u.Settings)
 	}
@@ -63,12 +65,13 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 }
 
 // The method "reject" is called when no setting can be advised, with an answer that says why. It
-// marks the result as failed, and returns the answer to show.
+// marks the result as failed or, if the host was overloaded, as incomplete. It returns the answer
+// to show.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
-		// The overloaded host may be to blame instead of the lock, so mark the result only as
-		// incomplete.
+		// The overloaded host may be to blame instead of the lock, so do not mark the result as
+		// failed.
 		t.Incomplete = true
 		return "Unknown, because the host was overloaded. " + answer
 	}
@@ -103,8 +106,8 @@ func (s *setting) describe(evidence string) string {
 		text += ", renew every " + duration(s.actualRenew())
 	}
 	text += ": fails over within " + duration(s.failover)
-	// either(f) names the kinds of outage whose measurements satisfy f, in a phrase such as "hold,
-	// partition or pause".
+	// either(f) names the kinds of outage whose measurements satisfy f, in a phrase such as
+	// "partition, disconnect or pause".
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
@@ -142,8 +145,9 @@ func (s *setting) usesWhere(f func(Use) bool) (names []string) {
 }
 
 // actualRenew returns the interval at which the holder really renews. Normally this is the interval
-// that the lock was asked to use. If the observed interval differs from that by more than a
-// quarter, and the measurement was complete, actualRenew returns the observed interval.
+// that the lock was asked to use. But if the observed interval differs from that by more than a
+// quarter, actualRenew returns the observed one. It ignores an observation from a measurement that
+// was cut short.
 func (s *setting) actualRenew() time.Duration {
 	if !s.partial && s.renewedEvery > 0 && (s.renewedEvery-s.renew).Abs() > s.renew/4 {
 		return s.renewedEvery
@@ -201,8 +205,9 @@ func (t *tuner) noteLimits(s *setting) {
 		tallies = append(tallies, &s.outages[i].tally)
 		skipped = append(skipped, s.outages[i].skipped)
 	}
-	// The cell says which outage the lock itself survives. A Use, such as a leader election, may give
-	// up sooner than the lock. Tell the user by how much.
+	// The cell shows the longest outage that the lock itself survives. A Use, such as a leader
+	// election, may survive only a shorter one, for example because it stops its work before the
+	// lease ends. s.reserve() is the difference. Tell the user about it.
 	if s == t.marked && s.reserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
 		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))

@@ -53,9 +53,10 @@ func (c FailoverConfig) validateApplication() error {
 	)
 }
 
-// applicationFuncs returns two functions from package leader or package tasks, depending on the kind
-// of run. The first plays a probe. The second crashes a replica in a run of its own, and adds the
-// measured times to the profile.
+// applicationFuncs returns two functions from package leader or package tasks, depending on the
+// kind of run. The first runs the probe that a scenario describes. The second crashes a replica in
+// a run of its own, and stores in the application's profile how long the other replicas took to
+// take over.
 func (c FailoverConfig) applicationFuncs(
 	ctx context.Context, kind history.Kind, l *replica.Limiter,
 ) (replica.PlayFunc, replica.CrashFunc) {
@@ -150,9 +151,10 @@ func (c FailoverConfig) applicationFailures(calm *executor.Result) []fault.Effec
 	return []fault.Effect{fault.Crash, fault.Partition}[:min(2, 1+len(calm.Requests))]
 }
 
-// addVerdict checks the history of the trial r, and counts an overlap if the checker finds one of
-// two violations: a former leader went on working, or a task ran twice. It also records how long
-// the trial took, and for how long the host stalled.
+// addVerdict checks the history of the trial r. It counts an overlap if the checker finds one of
+// two violations: a replica worked when it was no longer the only leader, or a task was begun more
+// often than it was submitted. It also records how long the trial took, and for how long the host
+// stalled.
 func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 	v := linearizability.Check(ctx, r.Params, r.History)
 	twice := func(s verdict.Symptom) bool {
@@ -186,9 +188,10 @@ func (t *tally) addRedelivery(r *executor.Result) {
 }
 
 // addGap adds the sample of a trial in which the replicas elect a leader. The sample is the time
-// from the failed replica's last work until another replica makes progress, which usually means that
-// it works (see worklog.Progress). If no other replica makes progress, the trial gives no sample and
-// is counted as stuck.
+// from the failed replica's last work until another replica takes over. A replica has taken over
+// when it works, or when it exits successfully because nothing is left to do (see
+// worklog.Progress). If no replica takes over, the trial gives no sample, and t counts it
+// separately as "stuck".
 func (t *tally) addGap(r *executor.Result) {
 	var last int64
 	advances := worklog.Progress(r.Params.Profile.Work)
