@@ -18,16 +18,20 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// A workload.Trigger is the kind of fault that a mechanism blames, and is unrelated to
-// fault.Trigger. The following values occur only in an application with a leader.
+// A workload.Trigger is the part of a mechanism that says which kind of fault is to blame. (It is
+// unrelated to fault.Trigger, which says when a fault fires.) These are the triggers that occur only
+// in an application with a leader.
 const (
-	// The trigger "paused" means that a replica was paused. workload.LateCall would lump a pause
-	// together with delayed requests, but the two can show different bugs. A replica may stop work
-	// in time when its requests are delayed, and yet work for too long after a pause.
+	// The trigger "paused" means that a replica was paused. Other workloads have a single trigger,
+	// workload.LateCall, for pauses and delayed requests. Here the two are kept apart, because they can
+	// show different bugs. For example, a leader may stop work in time when its renewal is delayed, and
+	// yet work for too long after a pause.
 	paused workload.Trigger = "paused"
-	// The trigger "orphaned" means that only the main process of a replica was killed, and its
-	// children live on. workload.InterruptedCall would lump that together with a crash. But a user
-	// whose container also kills the children may want to accept just this finding in a baseline.
+	// The trigger "orphaned" means that only the main process of a replica was killed, and its children
+	// lived on. It is kept apart from the trigger of a crash, workload.InterruptedCall, because it does
+	// not matter to every user. In a container, for example, the children die with the main process. A
+	// user who runs containers can accept this finding in a baseline, and will still be told of bugs
+	// that a crash shows.
 	orphaned workload.Trigger = "orphaned"
 )
 
@@ -38,10 +42,11 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		return m
 	}
 	p := *r.Scenario.Probe
-	// The application is always stuck if no standby took over even after the plain crash with which
-	// the profile was measured.
+	// The measurement includes a run in which the leader simply crashes. alwaysStuck is true if nobody
+	// works in this probe, and no standby took over in that run either.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
-	// These failures do not depend on the fault of this probe, so blame the lock as a whole.
+	// Many different faults lead to each of these failures, and all of them show the same problem of
+	// the lock. So blame the lock as a whole, and not the fault of this probe.
 	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
 	}
@@ -54,20 +59,22 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	case faultinfo.Impact(f) == faulttable.Pauses:
 		m.Trigger = paused
 	case f.Target == fault.Store:
-		// A fault of the server hits the leader too, and mostly has the same symptoms as a partition
-		// of the leader. So blame the step Leader.
+		// A fault of the server hits the leader too, and mostly shows the same bugs as a partition of the
+		// leader. So blame the step Leader, which lets Grouping list both under one finding.
 		m.Call = Leader
 	}
 	return m
 }
 
-// Grouping shortens the report. If two probes show the same symptom and blame the same step, the
-// failure of one is listed under the finding of the other, simpler probe.
+// Grouping says when two failures with the same symptom are listed under one finding. As a rule, they
+// are if both blame the same step, or if one of them blames the lock as a whole. The failure with the
+// simpler probe gets the finding, and the other failure is listed under it.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
-			// The user may accept an "orphaned" finding in a baseline. So do not list a failure under
-			// that finding if the failure is blamed on another kind of fault.
+			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a bug
+			// that a partition shows, for example, were listed under that finding, the user would overlook
+			// it. So list m there only if m is "orphaned" too.
 			return m.Trigger == orphaned
 		}
 		return m.SameCall(simpler)
@@ -153,9 +160,9 @@ func causeOf(p script.Probe) string {
 	return strings.ToUpper(cause[:1]) + cause[1:]
 }
 
-// ledAtFault reports whether the process that shows the symptom s had worked before the first fault.
-// A process that had not worked was not the leader, so advice on when a leader must stop working
-// would not help.
+// ledAtFault reports whether the replica that shows the symptom s had worked before the first fault,
+// and was not restarted between that work and s. If not, the process that shows s was not the leader
+// when the fault began, so advice on when a leader must stop working would not help.
 func ledAtFault(h history.Events, s verdict.Symptom) (led bool) {
 	disturbed := false
 	for _, e := range h {

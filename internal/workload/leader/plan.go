@@ -35,14 +35,15 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 		return err
 	}
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
-	// Add the note even after an error, because an exploration that ends early may get a summary
-	// too.
+	// Call noteNoTakeover even after an error, because the user may still get a summary of the probes
+	// that have run.
 	e.noteNoTakeover()
 	return err
 }
 
-// MeasureCrash is the replica.CrashFunc of this workload. It plays a run in which the leader
-// crashes, stores in m how long the takeover took, and returns the run.
+// MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the
+// leader crashes, stores in the profile m how long the takeover took, and returns the run. The
+// parameter "strict" is true if the user gave --strict.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error) {
@@ -51,8 +52,11 @@ func MeasureCrash(
 		return nil, err
 	}
 	// A standby that never got the lock may not have been ready yet. It may first have to copy the
-	// leader's state, for example. So try again, with much more time before the crash. There is no
-	// second try for a job, or with --strict.
+	// leader's state, for example. So try again with a much longer Work.Ready, which is how long a
+	// probe lets a standby run before it crashes the leader.
+	//
+	// There is no second try for a job, because the probes of a job do not wait for its standbys to be
+	// ready. Nor is there one with --strict, under which the missed takeover is a violation.
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && !strict {
 		later := *m
@@ -66,8 +70,8 @@ func MeasureCrash(
 			*m = later
 		}
 	}
-	// If there was no takeover, the lock counts as permanent, and the length of a lease stands in for
-	// the time of a takeover.
+	// If there was no takeover, the lock counts as permanent, which means that it never expires. Later
+	// probes still need m.Takeover to time their waits, so use the length of a lease for it.
 	m.Takeover = cmp.Or(takeover, max(s.TTL, m.Lease))
 	m.Permanent = takeover == 0
 	m.Lease = cmp.Or(m.Lease, m.Takeover)
@@ -131,15 +135,17 @@ func (e *planner) planFaults() {
 	calm := e.Calm
 	starting, leading, waiting := splitRequests(calm)
 	work := e.Profile.Work
-	// A job sends only a few requests before it exits. So there is time to probe all of them, and not
-	// only those that it sends before its work begins.
+	// In a service, only the requests before the first unit of work get probes of their own. A job
+	// sends only a few requests in all, so there is time to probe its later requests too.
 	if work.Job {
 		starting = append(starting, leading...)
 	}
 	e.AddSupported(Probes(work, Params(calm.Scenario).TTL))
 	e.AddSupported(StartProbes(e.startSites(starting), work.Job))
-	// Plan faults at the requests of a takeover, but not at a standby's polls. An operation counts
-	// as a poll if standbys send it, and the leader did not send it when it started.
+	// Plan faults at the requests with which the standby took over in the last crash of the
+	// measurement. Leave out its polls, with which it only waited for the lease to expire. An
+	// operation, such as GET, counts as a poll if standbys send it, but the leader did not need it to
+	// take the free lock.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
 	e.AddSupported(TakeoverProbes(e.startSites(takeover)))
@@ -169,9 +175,10 @@ const (
 	maxRepeats = 2
 )
 
-// startSites chooses the requests at which to inject faults, among those that a replica sends when
-// it starts or takes over. It leaves out requests that got no reply, and those that are probably
-// polls (see maxRepeats). It returns a trigger for each chosen request.
+// startSites chooses the requests at which to inject faults, among those that a replica sends when it
+// starts or takes over. It leaves out requests that got no reply, and those that are probably polls
+// (see maxRepeats). For each chosen request it returns a fault.Trigger, which aims a fault at that
+// request, for example as "the second GET".
 func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 	seen := map[string]int{}  // the number of requests with each operation so far
 	texts := map[string]int{} // the number of requests with each text so far
@@ -182,8 +189,9 @@ func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 			break
 		}
 		texts[q.Text]++
-		// The same few system calls, such as open, are used on all files. So maxRepeats does not apply
-		// the first time that the text of a system call occurs. The text includes the file's name.
+		// For a lock in files, a repeated operation need not be a poll, because the same few system calls
+		// are used on all files. For example, a replica may open two other files before it opens the lock
+		// file. So a file call is also chosen if its text, which includes the file's name, is new.
 		novel := seen[q.Op] <= maxRepeats || q.File && texts[q.Text] == 1
 		if q.Answered > 0 && novel {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
@@ -273,8 +281,9 @@ func (e *planner) noteLease(calm *executor.Result) {
 	}
 }
 
-// statesEveryLease reports whether, before each unit of the victim's work, the victim's latest
-// request stated the length of a lease. The checker then knows when each of those leases ends.
+// statesEveryLease reports whether each unit of the victim's work follows a request that states the
+// length of a lease, with no other request of the victim in between. The checker can then tell from
+// the requests alone when each of those leases ends.
 func statesEveryLease(h history.Events) bool {
 	stated := false
 	for _, e := range h {
@@ -292,7 +301,9 @@ func statesEveryLease(h history.Events) bool {
 // noteSlowStandby tells the user if the probes give a standby extra time to get ready. A crash of
 // the leader during that time is not tested.
 func (e *planner) noteSlowStandby() {
-	// MeasureCrash raises Work.Ready if the standby took over only when it had more time.
+	// Work.Ready is how long a probe lets a standby run before it crashes the leader. If that time is
+	// longer now than in the first crash of the measurement, then MeasureCrash has raised it, because
+	// the standby took over only when it had more time.
 	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
 		e.Seen = append(e.Seen,
 			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")

@@ -21,8 +21,9 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. Play first waits until the Limiter l lets another
-// probe start. Its errors include those of replica.Group.Play.
+// the caller must still pass to the checker. Many probes run side by side, so Play first waits until
+// the Limiter l finds that the host has room for another. Play's errors include those of
+// replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire. It is
 // executor.ProbeNoTakeover if the fault killed the leader or kept it from renewing, and yet no
@@ -65,7 +66,7 @@ func Params(s scenario.Scenario) history.Params {
 // probe's script; replica.Group says how a script deals with errors.
 type group struct {
 	*replica.Group
-	// app is the application, with its secrets unmasked.
+	// app is the application. Any secrets in it, such as passwords, are not masked.
 	app *subjects.Application
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
@@ -118,9 +119,9 @@ func (g *group) lineOp(_ *replica.Replica, line string) (op history.Op, record b
 	return history.OpOutput, true
 }
 
-// noteRequest records the request q if it is a unit of work. The time of the unit is when q was
-// sent. noteRequest always returns true, which tells package replica that q has been dealt with;
-// see replica.Hooks.Request.
+// noteRequest records the request q in the history if it is a unit of work. The time of the unit is
+// when q was sent. noteRequest always returns true, because false would make package replica call it
+// again for the same request; see replica.Hooks.Request.
 func (g *group) noteRequest(q wire.Request) bool {
 	if g.requests.IsWork(q) {
 		// Do not wait for the transaction of q to commit. After a rollback, withoutFalseWork removes the
@@ -149,8 +150,8 @@ func (g *group) addLeases(r *executor.Result) error {
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
 	// The first run is examined even if it stalled, because all later probes depend on that run.
 	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
-	// It is also a sign of taking turns if another replica worked only in short gaps in the victim's
-	// work.
+	// In a run with a fault there is a second sign of taking turns: while the fault held the victim up,
+	// another replica did just the units of work that the victim missed. See fillsIn.
 	filled := steady && g.probe.HasFault() && fillsIn(*g.Params(), r.History)
 	if turns || filled {
 		return fmt.Errorf("%w: %w", executor.ErrSetup, ErrTakesTurns)
@@ -160,8 +161,9 @@ func (g *group) addLeases(r *executor.Result) error {
 			return err
 		}
 	}
-	// Some jobs exit with an error if they find the lock held. The first run may not have shown that,
-	// so look for it in every run.
+	// Some jobs exit with an error if they find the lock held. The checker excuses such an exit only if
+	// the profile has FailsIfHeld. The first run may have missed this behavior, if no replica found the
+	// lock held then. So look for such exits in every run.
 	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
 		w.FailsIfHeld = true
 	}
@@ -172,7 +174,9 @@ func (g *group) addLeases(r *executor.Result) error {
 
 // assess checks whether the probe tested what it was meant to. If not, assess records the reason in
 // r. There are two such reasons:
-//   - Stalls of the host may have hidden an overlap.
+//   - A stall of the host may have hidden an overlap. For example, c0 works, a stall leaves a gap in
+//     its work, c1 works in that gap, and c0 works again. That looks as if the lock had changed hands
+//     twice, although c0 may have acted as the leader all along.
 //   - The fault should have caused a takeover, but no standby has worked.
 func (g *group) assess(r *executor.Result) {
 	worked := func(r *replica.Replica) bool { return r.Status().Progress > 0 }

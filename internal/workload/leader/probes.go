@@ -29,10 +29,11 @@ const (
 	Standby = "standby"
 )
 
-// classIndex gives the script.Point.Index for a fault that is aimed at a class of requests, in the
-// step Leader or Standby. The index is the number in the probe's name. For example, the 1 in
-// "leader/1/error-reply" stands for the lock's requests. A fault that begins between requests has
-// the index 0.
+// classIndex numbers the classes of requests at which a fault can be aimed: the lock's requests, all
+// requests, and the requests that are not the lock's (WorkRequests). In the steps Leader and Standby,
+// this number is the probe's script.Point.Index, and so appears in the probe's name. For example, the
+// fault of "leader/1/error-reply" hits the lock's requests. A fault that is aimed at no request has
+// the number 0.
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
 // Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
@@ -63,9 +64,10 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	return probes
 }
 
-// probesOf returns the probes of the fault f in one step: one probe for each trigger and reaction
-// that suits f. The argument "sends" has the classes of requests that the victim keeps sending in
-// that step. Other classes get no probes, because a fault that waits for them would never fire.
+// probesOf returns the probes of the fault f in one step. They differ in the requests at which f is
+// aimed, if any, and in their reactions. The parameter "sends" has the classes of requests that the
+// victim keeps sending in that step. Other classes get no probes, because a fault that waits for such
+// a request would never fire.
 func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []script.Probe) {
 	add := func(index int, t fault.Trigger, r script.Reaction) {
 		f.Trigger = t
@@ -74,7 +76,10 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 		})
 	}
 	info := faulttable.Describe(f.Effect)
-	// Add the probes in which the fault begins between requests.
+	// Add the probes in which the fault is aimed at no request, and begins at once. script.Stays is the
+	// default reaction. A fault that breaks connections is brief by default, so it gets a second probe,
+	// with script.Long, in which it lasts. A pause gets a second probe in which the paused victim is
+	// sent SIGTERM.
 	if !info.OnMessage() {
 		add(0, fault.Trigger{}, script.Stays)
 	}
@@ -107,8 +112,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	return probes
 }
 
-// StartProbes returns the probes of the step Starting. "requests" has a trigger for each of the
-// lock's requests that a replica sends when it starts. "job" says whether the application is a job.
+// StartProbes returns the probes of the step Starting. Each element of the parameter "requests" aims
+// a fault at one of the lock's requests that a replica sends when it starts. The parameter "job" says
+// whether the application is a job.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}
@@ -134,9 +140,10 @@ func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	return probes
 }
 
-// TakeoverProbes returns the probes of the step Takeover. The argument has a trigger for each request
-// with which a replica takes over the expired lock of a dead leader. Each probe delays one of these
-// requests while the contender tries to take the lock, to show whether the takeover is atomic.
+// TakeoverProbes returns the probes of the step Takeover. Each element of the parameter "requests"
+// aims a fault at one of the requests with which a replica takes over the expired lock of a dead
+// leader. Each probe delays one of these requests while the contender tries to take the lock, to show
+// whether the takeover is atomic.
 func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 	for _, p := range StartProbes(requests, false) {
 		if p.Reaction == script.CutsIn {

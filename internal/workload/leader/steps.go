@@ -21,6 +21,7 @@ func (g *group) steps() {
 	victim, contender := g.Replicas()[script.Victim], g.Replicas()[script.Contender]
 	switch {
 	case g.probe.Script == replica.Together:
+		// Provoke a race: let the first requests of all replicas reach the server at the same moment.
 		g.StartHeld(func() bool { return true }, g.Replicas()...)
 		g.awaitWork(g.Replicas()...)
 		g.Wait(g.takeoverLimit())
@@ -81,9 +82,9 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 func (g *group) watch(hit ...*replica.Replica) {
 	since := g.Now()
 	m := g.probe.Profile
-	// A replica that was hit may back off for a long time, and do harm only when it returns. So wait
-	// until each such replica has worked or asked for the lock again. Give up after the time that the
-	// checker allows for a recovery.
+	// A replica that was hit may wait for a long time before it tries the server again, and do harm
+	// only then. So wait until each such replica has worked or asked for the lock again. Give up after
+	// WorkLimit, the longest time for which the checker lets all replicas go without work.
 	away := func(r *replica.Replica) bool {
 		s := r.Status()
 		return max(s.Asked, s.Progress) < since
@@ -145,21 +146,22 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	// is soon over.
 	if !g.probe.Profile.Work.Job {
 		g.awaitMoment()
-		g.Until(2*replica.RestartDelay, victim.Runs) // the victim may be between two processes
+		g.Until(2*replica.RestartDelay, victim.Runs) // the victim may have exited, and be about to restart
 	}
 	if !victim.Runs() || g.lostLead(victim, standbys) {
 		return
 	}
-	// If the fault kills the victim at once, keep the victim from being restarted while the fault
-	// lasts. (If the fault waits for a request, Replica.Crash keeps the victim down when it fires.)
+	// A replica is normally restarted when it exits, but a victim that the fault kills must stay down
+	// while the fault lasts. If the fault kills it at once, see to that here. If the fault waits for a
+	// request, Replica.Crash does so when the fault fires.
 	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
 	end := g.Arm(f)
 	defer g.Restart(victim)
 	defer end()
-	// KillMain kills only the main process, to test whether its children go on working. The checker
-	// would excuse their work while the fault lasts, so end the fault at once.
+	// KillMain kills only the main process, to test whether its children go on working. End this fault
+	// at once, so that the history shows no fault that could excuse the children's later work.
 	if f.Effect == fault.KillMain {
 		end()
 	}
@@ -168,7 +170,8 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	case !g.Until(g.WorkLimit()+g.probe.Profile.RenewEvery.D(), g.Fired):
 		// The fault has not fired.
 	case replica.BreaksConnections(f) && g.probe.Reaction != script.Long:
-		// This probe has the brief form of the fault, which ends well before the lease does.
+		// A fault that breaks connections has two probes. In the one with script.Long, the fault lasts.
+		// This is the other one, in which the fault ends well before the lease does.
 		g.Wait(timing.BriefFault(g.lease))
 	case f.Effect == fault.Crash && g.probe.Point.Step == Leader:
 		// The leader is dead, so a standby must take over.
@@ -201,11 +204,11 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	defer end()
 	victim.Start()
 	worked := func() bool { return victim.Status().Units > 0 }
-	// "hit" reports whether to stop waiting for the fault: the fault has fired, the victim has exited,
-	// or the victim leads.
+	// The function "hit" reports whether to stop waiting for the fault to fire. That is so if the fault
+	// has fired, or if it is too late for that because the victim has exited or leads.
 	hit := func() bool {
 		// A service that works is past its start. A job that works may still send the request at which
-		// the fault is aimed, because this step probes all of a job's requests.
+		// the fault is aimed, because the step Starting probes all of a job's requests, early or late.
 		leads := worked() && !measured.Job
 		return g.Fired() || victim.Status().Exits > 0 || leads
 	}
@@ -214,11 +217,13 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 		// In these reactions, the contender tries the lock while the fault delays a request of the
 		// victim. Start the contender now, but hold back its requests until that delay has begun.
 		g.StartHeld(hit, contender)
-		// Give the contender time for only one attempt to take the lock. The victim may have a lease
-		// already, which would expire if the delay lasted longer.
+		// Give the contender time for only one attempt to take the lock. The victim may already have a
+		// lease from an earlier request. In a longer delay that lease would expire, and the contender
+		// could rightly take over.
 		g.awaitAttempt(contender)
-		// With CutsInAndLeaves, the contender is to do the whole job during the delay. If it works,
-		// the victim has no lease that could expire, so the delay can safely go on.
+		// With CutsInAndLeaves, the contender is to do the whole job during the delay. If the contender
+		// has begun to work, it got the lock, and so the victim had no lease. No lease of the victim can
+		// then expire, so the delay may go on.
 		if g.probe.Reaction.ContenderLeaves() && contender.Status().Units > 0 {
 			// Wait until the contender exits, and then until its restarted process makes progress.
 			g.Until(g.WorkLimit(), func() bool { return contender.Status().Exits > 0 })
@@ -237,16 +242,17 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
 	case f.AtRequest():
-		// The fault is a crash, because the cases above cover the other faults that this step aims at
-		// a request. The victim has crashed while taking the lock, and the contender must still get
-		// the lock.
+		// The victim has crashed while taking the lock, and the contender must still get the lock.
+		// (StartProbes aims only two other faults at a request. For a delay, this function has returned
+		// already. A reset of the connection is over at once, and so falls under the previous case.)
 		g.awaitWork(contender)
 	case g.Until(timing.Beyond(g.WorkLimit()), g.Progressed(contender)):
 		// The contender works. Give the victim time to show whether it works too.
 		g.Wait(timing.SuccessorWork(g.lease))
 	case worked():
-		// The victim works and has kept the contender out, although the fault cuts the victim's proxy
-		// off from the server. So the victim must have taken the lock without the proxy.
+		// The fault cuts the victim's proxy off from the server, so no request through that proxy can
+		// have taken the lock. Yet the victim works, and the contender does not get the lock. So the
+		// victim must have reached the server without the proxy, which is a mistake in the set-up.
 		g.Stop(g.Failure(victim, replica.BypassedMessage))
 	}
 }
@@ -256,15 +262,16 @@ func (g *group) awaitAttempt(r *replica.Replica) {
 	works := g.Progressed(r)
 	seen := map[string]bool{} // the operations of r's system calls on files
 	if !g.Driver().TracesFiles() {
-		// Wait with Driver.Until, because g.Until would wait longer if the host stalls, and the
-		// victim's lease might expire meanwhile. The inner g.Until does not wait. It only reads the
-		// new requests, and then tests whether r works.
+		// Wait with Driver.Until, whose limit includes stalls of the host. g.Until would prolong the wait
+		// by each stall, and the victim's lease might expire meanwhile. The inner g.Until has the limit 0
+		// and does not wait. It only reads the new requests, and then tests whether r works.
 		g.Driver().Until(timing.Attempt(g.lease), func() bool { return g.Until(0, works) })
 		return
 	}
-	// With a lock in files, the application may be a shell script that starts a process for each
-	// system call on a file, which is slow. So the wait begins anew whenever r uses an operation for
-	// the first time, such as its first rename.
+	// With a lock in files, the application may be a shell script that runs a command such as mkdir or
+	// mv for each file call. One attempt can then take long. So the wait begins anew whenever r uses an
+	// operation for the first time, such as its first rename, which shows that the attempt is
+	// advancing.
 	advances := func() bool {
 		known := len(seen)
 		for _, q := range g.Driver().Requests(r.Index(), 0) {

@@ -49,8 +49,8 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 	}
 	opening := kindOfWork(units[0])                   // the kind of unit with which a task begins
 	usualGap := gaps / int64(len(units)-1-len(turns)) // the mean time between two units of a turn
-	// The function "intrudes" reports whether the turn that begins with units[i] overlaps the
-	// previous replica's work.
+	// The function "intrudes" reports whether the turn that begins with units[i] overlaps the work of
+	// the previous replica, which did units[i-1].
 	intrudes := func(i int) bool {
 		former, unit := units[i-1], units[i]
 		switch last := lastAnswered(requests, former.Client, unit.Time()); {
@@ -62,14 +62,16 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 			// its turn was over.
 			return false
 		case kindOfWork(units[1]) != opening:
-			// The first two units differ, so a task has several kinds of unit, such as "begin" and
-			// "end". A turn must then start with "begin". If it starts with "end", the previous
-			// replica has worked in the middle of the new replica's task.
+			// The first two units differ, so a task has several kinds of unit, such as "begin" and "end".
+			// If the replicas take turns, each turn starts with "begin". Suppose instead that the units are
+			// c0 "begin", c1 "begin", c0 "end". The last turn starts with "end", which shows that c1 has
+			// worked in the middle of the task of c0.
 			return kindOfWork(unit) != opening
 		}
-		// All units are of one kind, so judge by the previous replica's pace. If that replica
-		// skipped a unit, there is a long gap before its next one. If the gap is about as long as
-		// usual, that replica never stopped working.
+		// All units are taken to be of one kind, so judge by the previous replica's pace. For example, c0
+		// usually works once a second, and c1 works between two units of c0. If those two units are two
+		// seconds apart, c0 has left one unit to c1. If they are one second apart as usual, c0 never
+		// stopped, and so both were working.
 		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
 		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
@@ -77,19 +79,22 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 }
 
 // fillsIn reports whether another replica worked only in short gaps in the victim's work, doing the
-// units that the victim skipped. A gap is short if it leaves no time for a takeover.
+// units that the victim missed. A gap is short if it leaves no time for a takeover.
 //
-// Such work shows that the replicas take turns, even if takesTurns has found no sign of it. Without
-// a fault, the victim may win every task. Another replica then gets a task only when a fault delays
-// the victim, and the checker would take that work for an overlap.
+// Such work shows that the replicas take turns, even if takesTurns has found no sign of it. For
+// example, the replicas of a scheduler race for one task every second. Without a fault c0 wins every
+// race, and so looks like a leader. Then a fault delays c0, and c1 wins one task. The checker would
+// take that task for the work of a second leader.
 func fillsIn(p history.Params, h history.Events) (fills bool) {
 	usual := p.Profile.Work.Every.D()
-	// Rule out jobs, and applications that work several times per ttl, as a real leader does.
+	// Rule out a job, which holds the lock until it is done. Also rule out a service that works several
+	// times per ttl, because that is how a real leader works.
 	if p.Profile.Work.Job || usual < timing.LeaderGap(p.TTL) {
 		return false
 	}
-	// Look for work by other replicas between two consecutive units of one replica. Every gap
-	// within an interval is short, because WorkIntervals starts a new interval after a long gap.
+	// Look for work by other replicas in the short gaps between two consecutive units of one replica.
+	// WorkIntervals splits each replica's units into series at the long gaps, so every gap within the
+	// series w is short.
 	for _, w := range limits.WorkIntervals(&p, h) {
 		for i := 1; i < len(w.Units); i++ {
 			from, to := w.Units[i-1], w.Units[i]
@@ -97,8 +102,9 @@ func fillsIn(p history.Params, h history.Events) (fills bool) {
 			if !slices.ContainsFunc(h, worksInGap) {
 				continue
 			}
-			// Only a gap of the victim counts, and only if it is long enough for a skipped unit.
-			// Work in any other gap means that two replicas really were working at the same time.
+			// The other replica has filled in only if the gap is the victim's, and is so much longer than
+			// usual that the victim must have missed a unit. Work in any other gap means that two replicas
+			// really were working at the same time.
 			if w.Client != script.Victim || to-from < timing.SkipOverLongest(usual) {
 				return false
 			}

@@ -19,16 +19,20 @@ import (
 // also find leases, releases and the causes of exits in the requests.
 type classifier struct {
 	*replica.Classifier
-	// The names of locks may contain secrets. This Redactor masks them before the names go into the
-	// profile or the history.
+	// The names of locks may contain secrets, such as a password from the application's environment.
+	// This Redactor masks the secrets before the names go into the profile or the history.
 	secrets *redact.Redactor
-	// maskedLeases has the names of the Kubernetes Leases that contain a secret; see leaseName.
+	// Kubernetes keeps a lock in an object called a Lease. maskedLeases has those names of Leases in
+	// which a secret had to be masked. leaseName numbers them by their place in this list, because two
+	// names may look the same once they are masked.
 	maskedLeases []string
 }
 
-// withoutFalseWork removes from h the units of work that have turned out not to be work: the unit's
-// request was rolled back, or has since been recognized as one of the lock's requests. The method
-// modifies h, and returns the shortened history.
+// withoutFalseWork removes from h the units of work that have turned out not to be work. The method
+// modifies h, and returns the shortened history. A unit is removed in two cases:
+//   - Its request was part of a transaction that was later rolled back.
+//   - Its request is one of the lock's requests. In the first run such a request can be taken for
+//     work, because only the end of that run shows which requests are the lock's.
 func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {
 	// A unit of work is recorded with its request's client and time of sending, so those two values
 	// identify the unit.
@@ -42,8 +46,10 @@ func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request)
 }
 
 // addDelays sets the Delay of each unit of work in h that is a request. The delay is the time from
-// the sending of the request until it took effect, which in a transaction is at the commit. The
-// checker needs the delay to notice a write that arrived after another replica had taken over.
+// the sending of the request until it took effect, which in a transaction is at the commit.
+//
+// For example, c0 sends a write while it leads, and a fault holds the write up until c1 has taken
+// over. The unit has the time of its sending, so only its delay shows the checker that it came late.
 func (c *classifier) addDelays(h history.Events, requests []wire.Request) {
 	delays := map[history.Event]time.Duration{}
 	for _, q := range requests {
@@ -67,8 +73,8 @@ func (c *classifier) classOf(q wire.Request) fault.Class {
 	return fault.WorkRequests
 }
 
-// traffic reports which classes of requests a client has sent in the given period. It ignores
-// requests that only maintain a connection.
+// traffic reports which classes of requests a client has sent between the times "from" and "to". It
+// ignores requests that only maintain a connection.
 func (c *classifier) traffic(requests []wire.Request, client int, from, to time.Duration) history.Traffic {
 	sent := map[fault.Class]bool{}
 	for _, q := range requests {

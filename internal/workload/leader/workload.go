@@ -26,8 +26,9 @@ func (Workload) Takes(subject subjects.Subject) bool {
 	return subject.Application != nil && subject.Application.Task == ""
 }
 
-// NewPlayer returns a player that calls Play. If the replicas turn out to have no leader, the player
-// returns an error that wraps workload.ErrWrongKind. Package explore then plays no further probes.
+// NewPlayer returns the workload.Player with which package explore runs probes. It calls Play for
+// each probe. If the replicas turn out to have no leader, the Player returns an error that wraps
+// workload.ErrWrongKind. Package explore then plays no further probes.
 func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
 		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,

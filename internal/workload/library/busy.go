@@ -1,8 +1,9 @@
 package library
 
-// This file plays script.VerbBusy, which makes a call while the same client has another call in
-// flight. The purpose is to find bugs in libraries that have a pool of connections. For example, a
-// library may take the lock on one connection, and send the release on another.
+// This file plays script.VerbBusy. That element of a sequence makes the victim's next call run while
+// the victim has another call in flight. The purpose is to find bugs in libraries that have a pool of
+// connections. For example, a library may take the lock on one connection, and send the release on
+// another because the first is busy.
 
 import (
 	"errors"
@@ -20,14 +21,15 @@ import (
 // connections is busy. To keep the connection busy, the victim tries another lock, and the request
 // of that try is delayed. A library with a pool must then use a second connection for the call.
 func (p *player) whileBusy(call func()) {
-	// Warm up first, so that the delay does not hit a request of the warm-up.
+	// If the victim was restarted and still needs its warm-up, do that now. The delay would otherwise
+	// hit a request of the warm-up.
 	p.warmUp()
 	if p.halted() {
 		return
 	}
 	var delayed, returned atomic.Bool
-	// Inject also records the delay in the history as a fault. The checker then does not blame the
-	// lock if the delayed request times out.
+	// Delay the victim's next request. Inject also records the delay in the history as a fault, so the
+	// checker does not blame the lock if the delayed request times out.
 	end, err := p.Inject(fault.Fault{Effect: fault.DelayRequest, Target: victim, Trigger: fault.Trigger{Nth: 1}}, func() {
 		delayed.Store(true)
 		p.Notify()
@@ -40,12 +42,14 @@ func (p *player) whileBusy(call func()) {
 		p.fail(err)
 		return
 	}
-	// Try a lock that has not been used yet. Locks 0 and 1 are reserved for the calls of the sequence.
+	// Try a lock that has not been used yet. Its index in p.locks must be at least 2, because a
+	// sequence uses index 0 for the lock under test, and index 1 for script.VerbAcquireOther.
 	other := p.startOn(max(2, len(p.locks)), victim, trying)
 	p.await(p.brief(), func() bool { return delayed.Load() || !waiting(other) })
 	p.wasBusy = true
 	since := p.Now()
-	// A second goroutine ends the delay, because the call may be stuck behind the delayed request.
+	// If the victim has only one connection, call() cannot return until the delay ends. This goroutine
+	// is blocked in call() meanwhile, so another goroutine must end the delay.
 	join := p.Go(func() {
 		p.awaitOvertaking(since, returned.Load)
 		err = end()

@@ -17,8 +17,8 @@ import (
 // The options of an exclusive acquire that waits for the lock, and of one that only tries it.
 var blocking, trying = subject.Options{}, subject.Options{Try: true}
 
-// startOn makes a client begin an acquire, and returns without waiting for the result. The argument
-// lock is an index into p.locks, which grows as needed. startOn returns nil if the player has
+// startOn makes a client begin an acquire, and returns without waiting for the result. The parameter
+// "lock" is an index into p.locks, which grows as needed. startOn returns nil if the player has
 // halted.
 func (p *player) startOn(lock, client int, o subject.Options) *executor.Acquisition {
 	if client == victim {
@@ -83,12 +83,12 @@ func (p *player) try(client int) *executor.Acquisition {
 	return a
 }
 
-// insist waits until one acquire of the set is granted, or until the time runs out. left() returns
+// insist waits until one of the given acquires is granted, or until the time runs out. left() returns
 // the time that remains. Meanwhile each blocking acquire that fails is repeated, as a user of the
 // library would repeat it.
 //
-// insist returns true if an acquire was granted, or if none is waiting any more. It returns false
-// at once if the player has already halted.
+// insist returns true if an acquire was granted, or if none is waiting any more. It returns false at
+// once if the player has already halted.
 func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
@@ -137,9 +137,10 @@ func (p *player) awaitQueued(a *executor.Acquisition) {
 // call hangs.
 func (p *player) finish(set ...*executor.Acquisition) {
 	if p.stage == afterScript && p.fault.armed() {
-		// While a fault lasts, a call may be blocked although the library is correct, for example
-		// by a transaction that the victim has left open. So wait for a limited time, and do not
-		// abort. The call is awaited again after the fault.
+		// While a fault lasts, a call may be blocked although the library is correct. For example, the
+		// victim is paused in the middle of a transaction, and the server makes the contender's call wait
+		// for that transaction. So wait for a limited time, and do not abort. The call is awaited again
+		// after the fault.
 		p.wait(p.Expiry, none(busy, set...))
 		return
 	}
@@ -168,7 +169,8 @@ func (p *player) call(op history.Op, set ...*executor.Acquisition) {
 }
 
 // release ends the acquires one after another, and waits for each. It cancels an acquire that is
-// waiting. It releases a lease, together with the inner lease if the holder has reentered.
+// waiting, and releases one that was granted. If the holder has acquired the lock again by a reentry,
+// that inner acquire is released too.
 func (p *player) release(set ...*executor.Acquisition) {
 	for _, a := range set {
 		p.end(a, func() { p.finish(a) })
@@ -194,12 +196,13 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 	if p.halted() || !open(a) {
 		return
 	}
-	// Before the release, ask the holder whether its lease is valid. The history then shows whether
-	// the holder knew of a loss. A paused process does not answer, so the question also delays the
-	// release until a pause is over.
+	// Before the release, ask the holder whether its lease is valid. The history then shows whether the
+	// holder knew of a loss. A paused process does not answer, so the question also delays the release
+	// until a pause is over.
 	//
-	// Do not ask if the fault is aimed at this step and has not fired yet. The fault is to hit the
-	// nth request of the release, and the requests of the question would upset that count.
+	// Do not ask in the step at which faults are aimed, unless the fault has fired already. For
+	// example, a fault is to hit the first request of this release. If the library sent a request to
+	// answer the question, the fault would hit that request instead.
 	if !p.inFaultStep || p.first.fired() {
 		a.Call(history.OpAsk)
 	}
@@ -211,9 +214,9 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 // one. The scripts can then treat the semaphore as a mutex. For a mutex there are no extra clients,
 // and fill does nothing.
 //
-// fill may be called again. If leases are fixed, the extra clients then release their permits and
-// acquire new ones, so that no permit becomes free by expiring. If leases are renewed, a further
-// call does nothing.
+// If leases are fixed, those of the extra clients would expire during a long probe, and more than one
+// permit would be free. So the player calls fill again from time to time, and the extra clients then
+// release their permits and acquire new ones. If leases are renewed, a further call does nothing.
 func (p *player) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return

@@ -18,19 +18,28 @@
 // follows the fault, and tests that the lock and the victim still work. The recovery may begin with
 // a continuation, a few generated calls that act on whatever the fault has left behind.
 //
+// In this diagram of a typical probe, time runs from left to right. X is where the fault fires, and
+// the dots show how long it lasts. Dashes are a call in progress, and "=" is a hold of the lock.
+//
 //	           script   reaction                        recovery
 //	victim     --call--X fault ............| continuation | retry, release |         | reuse
 //	contender          |-- acquires --|== stays, or leaves ================|
 //	observer                                              try             try  acquire
 //
+// The contender takes over during the fault, and either keeps the lock ("stays") or releases it
+// before the fault ends ("leaves"). The victim then tries the lock again ("retry"), and releases its
+// old lease. Neither call may free the contender's lock, which the observer's tries test. At the
+// end, the observer and then the victim ("reuse") must be able to acquire the lock.
+//
 // Some further terms:
 //
 //   - A step is a named part of a probe. The time and the requests of each step are recorded.
-//   - A sequence is a generated script, such as "A.acquire+B.wait+A.release". Its holders are the
-//     threads that make its calls: A and A2 in the victim, B in the contender, and C in the
-//     observer.
+//   - A sequence is a generated script, such as "A.acquire+B.wait+A.release". The letters name the
+//     threads that make its calls (script.Holder): A and A2 in the victim, B in the contender, and C
+//     in the observer.
 //   - The player is the object that plays one probe. When a fault fires or the probe is aborted, the
-//     player halts. A halted player skips all calls and waits, and so the rest of the script.
+//     player halts: its calls and waits do nothing, so the rest of the script is skipped. After a
+//     fault, the player then resumes with the reaction.
 //   - The Driver (executor.Driver) makes the player's calls, injects its faults, and has the clock.
 //   - A fault is armed from when it is injected until it is ended, even if it has already fired.
 //   - The first lock is the one under test. A few scripts also use other locks.

@@ -9,9 +9,11 @@ import (
 	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
-// faultStep arms the probe's faults, and runs body as the step with the given name.
+// faultStep plays the step in which the probe's fault is to begin. It arms the probe's faults, and
+// runs the function "body" as the step with the given name.
 func (p *player) faultStep(name string, body func()) {
-	// Warm up first, so that the fault does not hit a request of the warm-up.
+	// If the victim was restarted and still needs its warm-up, do that now. The fault would otherwise
+	// hit a request of the warm-up.
 	p.warmUp()
 	p.step(name, func() {
 		p.stage = arming
@@ -34,7 +36,7 @@ func (p *player) arm(f *injection) {
 		return
 	}
 	end, err := p.Inject(f.Fault, func() {
-		// The time must not be 0, which means that the fault has not fired.
+		// Store a time of at least 1, because 0 means that the fault has not fired.
 		f.firedAt.Store(int64(max(1, p.Now())))
 		p.Notify()
 	})
@@ -42,9 +44,10 @@ func (p *player) arm(f *injection) {
 	p.fail(err)
 }
 
-// disarm gives up on the probe if its first fault is armed but has not fired, which means that the
-// request at which the fault is aimed never came. disarm then removes both faults. It also halts the
-// player, because the rest of the script would test nothing new.
+// disarm is called when the request at which the probe's first fault is aimed should have been sent.
+// If that fault is still armed and has not fired, the request never came. disarm then removes the
+// probe's faults, so that they cannot hit a later call. It also halts the player, because without the
+// fault the rest of the script would test nothing new.
 func (p *player) disarm() {
 	if !p.first.armed() || p.first.fired() {
 		return
@@ -72,13 +75,15 @@ func (p *player) endFault(f *injection) {
 		p.crashed = true
 		p.cold = true
 	}
-	// Ask the holders at once whether their leases are valid. A faulty library may report a lease as
-	// valid although it ended during the fault. That mistake may last for only a moment.
+	// Ask the holders at once whether their leases are valid. For example, the victim's lease expires
+	// during a pause. When the victim resumes, a faulty library reports the lease as valid, but only
+	// until its next renewal fails. A later question would miss that mistake.
 	p.nextQuery = 0
 	p.queryLeases()
 }
 
-// heal ends the fault to which the clients are reacting, unless the player has halted.
+// heal ends the current fault, unless the player has halted. The current fault is the probe's first
+// fault or, once the clients have begun to react to a second fault, that one.
 func (p *player) heal() {
 	if !p.halted() {
 		p.endFault(p.fault)
@@ -101,7 +106,8 @@ func (p *player) crash(role int) {
 	}
 	p.fail(err)
 	p.crashed = true
-	// Put off the victim's warm-up until its next acquire. A warm-up now would delay a script that is
-	// timing the expiry of the victim's old lease.
+	// Put off the warm-up of the victim's new process until its next acquire. A script may crash the
+	// victim in order to measure how soon its lease expires, and must then let the contender acquire at
+	// once. A warm-up now would hold that up.
 	p.cold = true
 }

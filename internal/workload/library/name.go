@@ -17,8 +17,8 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// secondCall is the value of Mechanism.Call for a failure of a probe with two faults.
-// Mechanism.Trigger then describes the second fault.
+// secondCall is the value of Mechanism.Call for a failure that is blamed on the second fault of a
+// probe. Mechanism.Trigger then describes that fault.
 const secondCall = "second-fault"
 
 // Name returns the mechanism of a symptom: the call and the kind of fault that are blamed for it.
@@ -32,41 +32,46 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // Grouping says when two violations with the same symptom are reported as one problem: when both
 // are blamed on the same call. See workload.Mechanism.SameCall.
 func (Workload) Grouping() workload.Grouping {
-	// The steps StepRetry and StepReuse count as one call, because in both the victim acquires its
-	// next lease after the fault.
+	// In the step StepRetry, the victim acquires the lock again after it has lost a lease. In
+	// StepReuse, it does so at the end of the probe. Both test the victim's next lease after the fault,
+	// so they count as one call.
 	nextLease := func(m workload.Mechanism) bool { return m.Call == script.StepRetry || m.Call == script.StepReuse }
 	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
 		return m.SameCall(simpler) || nextLease(m) && nextLease(simpler)
 	}}
 }
 
-// lockMechanism returns the mechanism of a symptom that does not follow from the lock's contract.
-// By default, it blames the call in which the fault began, and the kind of that fault. Some bugs
-// show in many different probes, and would get many names that way. The cases of the switch give
-// each such bug a single name.
+// lockMechanism returns the mechanism of a symptom that workload.ByContract does not explain by the
+// subject's kind of lock. By default, it blames the call in which the fault began, and the kind of
+// that fault. Some bugs show in many different probes, and would get many names that way. The cases
+// of the switch give each such bug a single name.
 func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	p := r.Scenario.Probe
 	m := workload.Mechanism{Call: string(p.FindStep().Call), Trigger: workload.TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
 	harmful := harmfulStep(r, s)
 	switch {
 	case s.Kind == verdict.LeaseDropped && p.Fault.Effect == fault.ConflictReply:
-		// Name the exact fault instead of its general kind, because a library may handle a conflict
-		// differently from other errors.
+		// The holder lost its lease because the server briefly answered with its error for contention.
+		// Name that exact fault instead of its general kind, because a library may handle this error
+		// differently from all others.
 		m.Call = workload.LockCall
 		m.Trigger = workload.Trigger(fault.ConflictReply)
 	case symptomtext.Describe(s.Kind).NamesCause:
-		// The symptom itself says what is wrong.
+		// The symptom itself says what is wrong, as in "a blocking acquire gives up at once". It does not
+		// matter which call or fault has shown it.
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.Trigger != workload.ServerDown:
-		// The fault has hit neither this client nor the server. So the call probably waits for
-		// something that the library has leaked.
+		// A call hangs, although the fault has hit neither its client nor the server. So the call
+		// probably waits for something that the library has failed to free, and the lock as a whole is
+		// blamed.
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.Blocked:
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.NeverTold || s.Kind == verdict.ToldLate:
-		// Noticing a loss is the job of the renewal, wherever the fault began.
+		// A holder was told too late, or never, that it had lost its lease. A library notices such a loss
+		// when it renews the lease, so blame the renewal, wherever the fault began.
 		m.Call = string(script.Renewing)
 		m.Trigger = workload.AnyFault
 	case m.Trigger == workload.ClockSkew && !p.HasSecond() && !followsLateRelease(r.History, s.At):
@@ -92,13 +97,14 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	return m
 }
 
-// harmfulStep returns the step that is to blame for two holders or a lost lease. That is normally
-// the step in which the symptom s appeared. The result is "" for other symptoms, or if no step is
-// to blame.
+// harmfulStep returns the step that is to blame for two holders or a lost lease. That is normally the
+// step in which the symptom s appeared. The result is "" for other symptoms, or if no step is to
+// blame.
 //
-// For example, the victim's release of a stale lease during the recovery may do the harm. Every
-// probe with a fault has a recovery, so many different faults would show that bug. lockMechanism
-// therefore blames the step instead of the fault.
+// For example, a fault makes the lease of c0 expire, and c1 takes over. In the recovery, c0 releases
+// its stale lease, which is the step StepLateRelease. A faulty library then deletes the record of c1.
+// Any fault that makes the lease expire would show that bug, so lockMechanism blames the step instead
+// of the fault.
 func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	step := workload.StepAt(r, s.At)
 	released := func(e history.Event) bool {
@@ -111,24 +117,27 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 		return script.StepLateRelease
 	case step.Step != script.StepLateRelease:
 	case !slices.ContainsFunc(r.History, released):
-		// The symptom appeared in StepLateRelease, but before the step called release. So far the
-		// step has only asked whether the lease is valid, which revealed harm that was done
-		// earlier.
+		// The symptom appeared in StepLateRelease, but before the victim called release. Until then, the
+		// victim is only asked whether its lease is valid. That question can reveal earlier harm, but
+		// does none itself, so the step is not to blame.
 		return ""
 	case s.Kind == verdict.TwoHolders && s.Client == script.Victim:
-		// The victim has become the second holder during its late release, but a release grants
-		// nothing. So the grant is the delayed result of the victim's earlier retry.
+		// The victim has become the second holder during its late release, but a release grants nothing.
+		// Just before, in StepRetry, the victim tried the lock again, and the player waited only briefly
+		// for the result. So the grant must be the result of that try.
 		return script.StepRetry
 	}
 	return step.Step
 }
 
-// followsLateRelease reports whether a late release has happened during the exclusive hold that is
-// current at the time "at", and before that time. A late release is the successful release of an
-// earlier lease that had already expired.
+// followsLateRelease reports whether a late release came before the time "at", and during the
+// exclusive hold that is current at that time. A late release is the successful release of an earlier
+// lease that had already expired. For example, the lease of c0 expires, c1 is granted the lock, and
+// then c0 releases. The result is true for any later time, until c1 releases or there is another
+// exclusive grant.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
-	expired := map[int64]bool{} // by grant
+	expired := map[int64]bool{} // the IDs of the grants whose leases have expired
 	late := false
 	for _, e := range h {
 		switch {

@@ -63,15 +63,17 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 // release".
 func placeOf(p script.Probe) string {
 	if p.FindStep().Holds() && p.Point.Index == 0 {
-		// Do not say "in the renewal". This fault begins with the hold and not at a request, and
-		// the lock may have no renewals at all.
+		// In this step the victim only holds the lock, and the step's Call is "renewal". But this fault
+		// begins with the step and not at a request (its Index is 0), and the lock may have no renewals
+		// at all. So do not say "in the renewal".
 		return "during a hold"
 	}
 	return "in the " + string(p.FindStep().Call)
 }
 
-// causeIn returns a noun phrase for the last feature of the sequence, or "" if it has none. A
-// feature is anything that a sequence does beyond acquiring, holding and releasing.
+// causeIn returns a noun phrase for the last feature of the given sequence, such as "a canceled
+// wait", or "" if the sequence has no feature. A feature is anything that a sequence does beyond
+// acquiring, holding and releasing.
 func causeIn(calls script.Sequence) string {
 	features := calls.Features()
 	if len(features) == 0 {
@@ -81,7 +83,8 @@ func causeIn(calls script.Sequence) string {
 	return cmp.Or(causes[last], "a "+last)
 }
 
-// causes has a noun phrase for each feature whose name cannot be used as a noun in a title.
+// The map "causes" has a noun phrase for each feature (see causeIn) whose name cannot be used as a
+// noun in a title.
 var causes = map[string]string{
 	script.FeatureThread:    "a second thread",
 	script.FeatureShared:    "a shared acquire",
@@ -109,8 +112,8 @@ var titles = map[string]string{
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }
 
-// The map "optional" has the calls that a correct library may refuse. It maps each call to the
-// ability by which an adapter declares that its library supports the call.
+// The map "optional" has the calls that a correct library need not support, such as a reentry. It
+// maps each call to the capability that an adapter declares if its library does support the call.
 var optional = map[string]protocol.Capability{
 	script.VerbReenter:     protocol.CanReenter,
 	script.VerbReadInWrite: protocol.CanReadInWrite,

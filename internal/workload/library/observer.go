@@ -16,8 +16,9 @@ import (
 const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire may block, or the host is overloaded"
 
 // challenge lets the observer try the first lock. If the try is granted, the observer releases the
-// lock. The arguments are the acquires whose leases should keep the observer out. If one of these
-// leases has expired by then, the try proves nothing, and the probe is marked as skipped.
+// lock. The arguments, if any, are acquires whose leases should keep the observer out. If one of
+// these leases may have expired merely because the probe was slow, the try proves nothing, and the
+// probe is marked as skipped.
 func (p *player) challenge(holders ...*executor.Acquisition) {
 	p.release(p.try(observer))
 	if !p.halted() && some(p.outlived, holders) {
@@ -27,8 +28,9 @@ func (p *player) challenge(holders ...*executor.Acquisition) {
 
 // challengeAll lets the observer try each lock that is held, in each mode that must be refused.
 func (p *player) challengeAll() {
-	// An observer that already waits for the lock, or holds it, need not try. A wrong grant to its
-	// acquire would show the same bugs.
+	// An observer that already holds the lock has nothing to try. One that already waits for the lock
+	// need not try either, because a lock that would wrongly grant a try would also wrongly grant the
+	// waiting acquire.
 	if some(open, p.of[observer]) {
 		return
 	}
@@ -45,7 +47,7 @@ func (p *player) challengeAll() {
 	if holders := where(p.ofRoles, p.current); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
 		try(0, true)
 	}
-	// The victim may also hold the second lock.
+	// Some sequences let the victim hold a second lock. p.other is its acquire of that lock.
 	if holding(p.other) && !p.stale(p.other) {
 		try(1, false)
 	}
@@ -80,7 +82,9 @@ func (p *player) tryFor(limit time.Duration) {
 		p.sleep(timing.TryEvery(p.Lease))
 		a = p.try(observer)
 	})
-	// Try once more, so that the history has a try that began after the limit.
+	// If no try was granted, try once more. The earlier tries may all have begun within the limit, when
+	// the lock could still rightly refuse them. Only a later refusal shows that the lock stays taken
+	// for too long.
 	if !granted(a) {
 		a = p.try(observer)
 	}

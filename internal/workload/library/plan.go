@@ -31,23 +31,29 @@ type planner struct {
 
 	// samples are all runs without faults that were made to measure the lock or to see its requests.
 	samples []*executor.Result
-	// idleOps has the operations that a client sends while it neither holds nor wants a lock, such
-	// as the heartbeats of a session.
+	// idleOps has the operations, or types of request, that a client sends while it neither holds nor
+	// wants a lock. An example is the heartbeat of a session.
 	idleOps map[string]bool
-	// laterRenewals has a list of the holder's requests for each sample of script.Hold in which the
-	// holder renewed. The lists leave out the first ttl of the hold, because those requests may still
-	// belong to the acquire.
+	// laterRenewals has the requests with which a holder renews a lease that it has had for a while.
+	// They come from the samples of the script Hold, in which the victim keeps the lock for several
+	// ttls. There is one list for each such sample with renewals. The lists leave out the first ttl of
+	// the hold, because those requests may still belong to the acquire.
 	laterRenewals [][]wire.Request
-	// scriptOf maps the name of each step, as in the names of probes, to the script that has the step.
+	// scriptOf maps the first part of a probe's name, such as "release" in "release/1/crash", to the
+	// script that the probe plays.
 	scriptOf map[string]string
-	// "followed" has those names from the user's selection (Exploration.Only) that may select
-	// follow-ups. Follow-ups are planned late, so the names are kept until then.
+	// The user may select probes by name (Exploration.Only). The field "followed" has those of the
+	// names that may match follow-ups. They must be kept, because follow-ups are planned only after
+	// their parents have run, and cannot be matched before then.
 	followed []string
-	// "continued" has the outcomes for which continuations have been planned. An outcome is a kind
-	// of fault, together with the state in which that fault has left the clients.
+	// The field "continued" has the outcomes for which continuations have been planned. An outcome is a
+	// kind of fault, together with the state in which that fault has left the clients. Normally only
+	// the first parent with each outcome gets continuations.
 	continued map[outcome]bool
-	// "covered" has the kinds of requests that need no second fault, because faults are planned at
-	// them already. A key is the name of an operation, or a text such as "retry of SET in acquire".
+	// A second fault is aimed at a request that the victim sends only because of the first fault. The
+	// field "covered" has the kinds of requests that need no such fault, because other probes are aimed
+	// at them already. A key is the name of an operation, such as "SET", or a text such as "retry of
+	// SET in acquire".
 	covered map[string]bool
 }
 
@@ -65,9 +71,9 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	acquire, err := e.planFirstProbes(ctx)
-	// e.place may have let the clients of different probes share processes. Such a process can
-	// still fail, for example because the client of an earlier probe is still running in it. If one
-	// does, start over with a process for each client.
+	// e.place may have let the clients of different probes share processes, after one trial run. A
+	// shared process can still fail later, for example because the client of an earlier probe is still
+	// running in it. If that happens, start over with a process for each client.
 	if workload.IsProgramError(err) && e.Placement == executor.Shared {
 		e.startOver()
 		e.Note(cannotShare + err.Error())
@@ -77,17 +83,18 @@ func (e *planner) explore(ctx context.Context) error {
 		return err
 	}
 	e.warnOfLongLease()
-	e.Start() // the planned probes run in the background during checkProxied
+	e.Start() // queue the planned probes, so that they run beside those of checkProxied
 	if err := e.checkProxied(ctx, acquire); err != nil {
 		return err
 	}
-	// Wait only for the probes that may get follow-ups. The follow-ups are thus planned while other
-	// probes still keep the host busy.
+	// A follow-up can be planned only once its parent has run. So wait for the possible parents, but
+	// not for the other probes. Those keep the host busy while the follow-ups are planned.
 	if err := e.RunWhile(ctx, func(x workload.Planned) bool { return x.Pending() && mayBeFollowed(x.Probe()) }); err != nil {
 		return err
 	}
-	// Plan the follow-ups in two rounds. The second is for the parents whose first run was
-	// inconclusive and had to be repeated.
+	// Plan the follow-ups in two rounds. The first run of a probe may be inconclusive, for example
+	// because the host stalled, and the probe then gets no follow-ups in the first round. RunAll
+	// repeats such a probe, so it can get them in the second.
 	for range 2 {
 		e.planSecondFaults()
 		e.planContinuations(false)
@@ -109,8 +116,8 @@ func (e *planner) explore(ctx context.Context) error {
 }
 
 // startOver forgets the plan and all that the planner has learned, and stops the sharing of
-// processes. With executor.Reused, a process may serve one probe after another, but has only one
-// client at a time.
+// processes. From now on each process has only one client at a time, although it may still serve one
+// probe after another (executor.Reused).
 func (e *planner) startOver() {
 	e.Reset()
 	e.Placement = executor.Reused
@@ -152,8 +159,9 @@ func (e *planner) discoverLossSignal() {
 	}
 	e.Profile.LossSignal = true
 	for _, x := range e.Plan() {
-		// The checker has excused stale holders, because it assumed that the lock could not tell
-		// them of their loss. Run those probes again, unless their history shows the signal.
+		// The probes so far were checked as if the lock had no loss signal. So a holder that went on
+		// trusting an ended lease was graded only as a limitation. With a loss signal, that holder should
+		// have been told. So let such a probe run again, unless its history has a loss signal.
 		if x.Is(executor.ProbeLimitation) && !told(x) && workload.Shows(x.Result(), verdict.StaleHolder) {
 			e.Forget(x)
 		}
