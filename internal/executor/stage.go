@@ -16,8 +16,9 @@ import (
 )
 
 // A notifier wakes goroutines that wait for a condition to change. It does so by canceling a
-// context. A channel or a sync.Cond would not work in the simulator. There a goroutine may block
-// only in its runtime's Sleep, which only a context can interrupt.
+// context. A channel or a sync.Cond would not work, because the simulator cannot schedule a
+// goroutine that blocks on one. A simulated goroutine waits by calling lock.Runtime.Sleep, and only
+// a canceled context ends that sleep early.
 type notifier struct {
 	mu sync.Mutex
 	// next is the context that the next call of notify cancels. It is nil if signal has not been
@@ -56,16 +57,16 @@ func (n *notifier) signal(ctx context.Context) context.Context {
 // This type has nothing to do with the tasks of an application.
 type Task func(context.Context, *call.Client)
 
-// A stage is a world with its clients. Runs are played on it one after another, which lets a Lab
-// reuse live clients. A simulated stage plays only one run.
+// A stage is a world with its clients. A live stage can play several runs, one after another, so
+// that its clients need not be started again for each run. A simulated stage plays only one run.
 type stage struct {
 	world world.World
 	// calls records the calls of all clients in one history.
 	calls *call.Run
 	// The notifier changed wakes the goroutines that wait in Driver.Until.
 	changed notifier
-	// The field shared reports whether the clients share their processes with the clients of other
-	// stages; see the Placement [Shared].
+	// The field shared reports whether the clients run in the same child processes as the clients
+	// of other stages. It is set if RunSpec.Placement is [Shared].
 	shared bool
 	// cold lists the clients that need a warm-up before the next run.
 	cold []int
@@ -106,8 +107,9 @@ func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *st
 	return st, nil
 }
 
-// play starts the clients that are not running, warms up those in s.cold, and runs the generator.
-// Driver.NewLock uses the counter "names" to number its locks.
+// play starts the clients that are not running, warms up those in s.cold unless spec.Cold is set,
+// and runs the generator. It calls ready() between the warm-up and the generator. The parameter
+// "names" is the counter with which Driver.NewLock numbers its locks.
 func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error
@@ -117,7 +119,8 @@ func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, rea
 		if !spec.Cold {
 			played = d.WarmUp(0, s.cold...)
 		}
-		// Call "ready" even if the warm-up was skipped or has failed.
+		// Call ready() even if the warm-up was skipped or has failed. A Lab lets only a few live
+		// runs start their clients at a time, and ready() lets the next run begin.
 		ready()
 		if played == nil {
 			played = spec.Play(d)
@@ -136,16 +139,16 @@ type clientState struct {
 	// process is the client's latest process, which may have crashed. It is nil until the first
 	// process runs.
 	process *process
-	// queued has the tasks that were given to Once while the client was down. The next process
-	// starts them.
+	// queued has the tasks that were given to stage.Once while the client was down. The client's
+	// next process starts them.
 	queued []Task
 	// The field always is the task that was given to stage.Always, or nil. Every new process runs
 	// that task.
 	always Task
 }
 
-// A process is one life of a client, from its start until it crashes or is stopped. It implements
-// world.Client.
+// A process is one life of a client, from its start until it crashes or is stopped. It need not be
+// a process of the operating system. It implements world.Client.
 type process struct {
 	*call.Client
 	stage *stage
@@ -153,7 +156,8 @@ type process struct {
 	ctx context.Context
 }
 
-// boot opens the subject's lock on a machine that has just started. It is the default for
+// boot creates the process of a client that has just started or restarted, and opens the subject's
+// lock for it. m is the environment that the world provides to that client. boot is the default for
 // RunSpec.Boot.
 func (s *stage) boot(m world.Machine) (world.Client, error) {
 	c, err := s.calls.Start(m)
@@ -161,8 +165,8 @@ func (s *stage) boot(m world.Machine) (world.Client, error) {
 }
 
 // Run implements world.Client. It makes p the client's current process, starts the tasks that were
-// queued while the client was down, and runs the task that was given to Always. It does nothing if p
-// has already crashed.
+// queued while the client was down, and runs the task that was given to stage.Always. It does
+// nothing if p has already crashed.
 func (p *process) Run(ctx context.Context) {
 	p.ctx = ctx
 	p.stage.mu.Lock()

@@ -60,8 +60,9 @@ func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 }
 
 // firstTurn completes the warm-up of one client: it waits until the given Acquisition is granted,
-// and then releases the lease. The acquire and the release may each take as long as "limit". If
-// "disturbed" is true, faults may be active, so a failed release is not an error.
+// and then releases the lease. The parameter limit is how long the acquire and the release may each
+// take. If the parameter disturbed is true, faults may be active, so a failed release is not an
+// error.
 //
 // firstTurn makes up to three attempts, because a process is slow while it starts. Even with a
 // correct lock, the first lease may expire, or a request may time out.
@@ -81,8 +82,9 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 			continue
 		}
 		switch err := a.Release(limit); {
-		// If the lease is lost even in the last attempt, that is not a set-up error. The run goes
-		// ahead, and its history will show what harm the loss does.
+		// A release that reports a lost lease is normally followed by another attempt. If that
+		// happens in the last attempt too, let the run go ahead. A lock that loses leases may be
+		// faulty rather than wrongly set up, and the run's history will show what harm that does.
 		case err == nil, disturbed, attempt == attempts && errors.Is(err, lock.ErrLost):
 			return nil
 		case errors.Is(err, errNoReturn):
@@ -103,7 +105,8 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"
 	err := a.Err()
-	// Cancel the acquire, and ignore any error. If the client hangs, the try below will show that.
+	// Release cancels an acquire that is still waiting. Its error can be ignored, because a client
+	// that hangs will also fail the try below.
 	_ = a.Release(limits.StartupTime)
 	try := d.Start(a.status.Client, d.NewLock(), subject.Options{Try: true})
 	d.Until(limits.StartupTime, func() bool { return try.Status().State != Waiting })

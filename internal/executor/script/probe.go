@@ -18,9 +18,9 @@ type Probe struct {
 	Script string `json:"script"`
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
-	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed at the
-	// start of the step that Point names. Its fault.Trigger selects the request at which it fires,
-	// by counting the victim's requests from the start of that step.
+	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed when the
+	// step identified by Point.Step begins. Fault.Trigger selects the request at which the fault
+	// fires. The trigger counts only the requests that the victim has sent since that step began.
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -33,20 +33,21 @@ type Probe struct {
 	// Strict makes the checker report as a violation what would otherwise be a limitation or a
 	// warning.
 	Strict bool `json:"strict,omitempty"`
-	// Profile is what was measured about the lock in runs without faults. The profile determines
-	// how long the script waits for each event.
+	// Profile is the lock's timing and abilities, as measured before this probe. It determines how
+	// long the script waits, for example for a takeover.
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
 // Second describes the second fault of a probe. Both faults are armed at the same time, but the
 // second fires at a later request.
 type Second struct {
-	// Index is used in the name of the probe. It is the position, from 1, of the request that the
-	// second fault hits, among the requests that the first fault has caused.
+	// Index identifies, in the name of the probe, the request that the second fault hits. The first
+	// fault may make the victim send additional requests, such as retries. Those that are probed
+	// are numbered from 1, and Index is such a number.
 	Index int `json:"index"`
-	// Fault is the second fault itself. Its fault.Trigger, and not Index, selects the request at
-	// which it fires. The trigger counts requests from the start of the step, like that of the
-	// first fault.
+	// Fault is the second fault itself. Fault.Trigger selects the request at which it fires; Index
+	// plays no part in that. Like the trigger of the first fault, this trigger counts requests from
+	// the start of the step.
 	Fault fault.Fault `json:"fault"`
 	// Reaction is what the clients do while the second fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -55,9 +56,12 @@ type Second struct {
 // Point is the place in a script at which a fault begins: a request of the victim, or the start of
 // a step.
 type Point struct {
-	// Step is the first part of the probe's name. It is normally the name of the step, such as
-	// "release". But several scripts may have a step of that name, and only one script can use it.
-	// For the other scripts, Step is the name of the script.
+	// Step identifies the step in which the fault begins, and is the first part of the probe's
+	// name. It is normally the name of the step, such as "release".
+	//
+	// Several scripts may have a step called "release", but the names of their probes must differ.
+	// So only the first such script to be planned uses "release". For each of the others, Step is
+	// the name of the script.
 	Step string `json:"step"`
 	// Index is the position of the request in the step, from 1, as seen in a run without faults. It
 	// is 0 for a fault that begins with the step, and not at a request.
@@ -70,9 +74,9 @@ func (p Probe) HasFault() bool { return p.Fault.Effect != "" }
 // HasSecond reports whether p has a second fault.
 func (p Probe) HasSecond() bool { return p.Second.Fault.Effect != "" }
 
-// IsFollowUp reports whether p has a continuation or a second fault. Such a probe is derived from
-// the result of an earlier probe, which has the same script and first fault but nothing after that
-// fault.
+// IsFollowUp reports whether p has a continuation or a second fault. Such a probe repeats the
+// script and the first fault of an earlier probe, its parent, and is planned from the parent's
+// result.
 func (p Probe) IsFollowUp() bool { return p.Then != "" || p.HasSecond() }
 
 // Name returns a name that is unique among the probes of a lock. It joins the step, the index of
@@ -157,8 +161,9 @@ func (p Probe) Validate() error {
 }
 
 // validateFault returns an error if the fault f or its reaction r is invalid. The zero Fault is
-// valid. Any other fault must hit the victim or the store. The index (see Point.Index) must be
-// positive if f fires at a request, and 0 otherwise.
+// valid. Any other fault must hit the victim or the store. The parameter index is the position of
+// the request at which f fires (see Point.Index). It must be positive if f fires at a request, and
+// 0 otherwise.
 func validateFault(f fault.Fault, index int, r Reaction) error {
 	switch {
 	case !r.Valid():

@@ -8,8 +8,9 @@ const (
 	Contender
 	// Observer tries the lock, to test that it is taken or free when it should be.
 	Observer
-	// Roles is the number of roles. A probe of a semaphore has further clients, which hold all
-	// permits but one. The three roles then compete for the last permit as they would for a mutex.
+	// Roles is the number of roles. A probe of a semaphore has more clients than roles. The extra
+	// clients hold all permits but one, so that the three clients above compete for the last permit
+	// as they would for a mutex.
 	Roles
 )
 
@@ -28,9 +29,10 @@ const (
 	StepIdle = "idle"
 	// StepEnding releases the leases that remain after the last call of a sequence.
 	StepEnding = "ending"
-	// StepContinue comes before the calls of a continuation. It makes sure that only those calls can
-	// change the state of the lock. For example, it waits for any delayed expiry that the fault may
-	// still cause.
+	// StepContinue comes before the calls of a continuation. It rules out expiries for which those
+	// calls would wrongly be blamed. For example, the victim has missed heartbeats during the
+	// fault, so the store may yet expire the victim's session, and end any new lease with it. The
+	// step waits until that can no longer happen.
 	StepContinue = "continue"
 	// StepRetry is a new acquire by a victim whose lease has ended without a release.
 	StepRetry = "retry"
@@ -42,25 +44,26 @@ const (
 	StepReuse = "reuse"
 )
 
-// A Step describes the one step of a script in which faults begin, which is the last call of its
-// Sequence. There is a probe for each request that the victim sends in the step, combined with each
-// fault that can hit that request.
+// A Step describes the one step of a generated script in which a fault can begin. That step
+// consists of the last call of the script's Sequence. The victim may send several requests in the
+// step, and a probe aims its fault at one of them, or at the start of the step.
 type Step struct {
 	// Name is the name of the step, such as StepHold or "release". It is empty if no fault begins
 	// in the script.
 	Name string
 	// Call is the kind of call that the victim makes in the step.
 	Call CallKind
-	// Repeats is set if the victim polls or renews in the step. The number of its requests then
-	// depends on how long the step lasts, so only the first few requests of each operation, such as
-	// GET or SET, are probed.
+	// Repeats is set if the victim polls or renews in the step. The victim then sends the same
+	// requests over and over, for as long as the step lasts. So only the first few requests of each
+	// operation, such as GET or SET, are probed.
 	Repeats bool
-	// Secondary is set if most requests of the step also occur in other steps. To save probes, the
-	// planner then skips an operation, such as GET, that it has already covered in a step with the
-	// same CallKind.
+	// Secondary is set if most requests of the step also occur in other steps. To save probes, an
+	// operation such as GET then gets no probes in this step if it already has some in another step
+	// with the same CallKind.
 	Secondary bool
 	// StaysArmed is set if a fault that has not fired by the end of the step may still fire in
-	// StepEnding.
+	// StepEnding. For example, a fault is aimed at the reply to a request that waits for the lock
+	// to become free. That reply comes only when the holder releases the lock, in StepEnding.
 	StaysArmed bool
 }
 

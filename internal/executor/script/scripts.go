@@ -18,9 +18,9 @@ type Script struct {
 	// Calls are the calls of a generated script.
 	//
 	// For a hand-written script, Calls is a short sequence that resembles the script. The sequence
-	// is never played, and serves only to compare the script with other probes. If a probe with
-	// some of these calls has already shown a bug, the script is skipped, because it would show the
-	// same bug again.
+	// is never played, and serves only to compare the script with other probes. For example,
+	// suppose that the probe "A.acquire+B.wait" gives two holders without any fault. A script whose
+	// Calls contain those two calls may then be skipped, because it would show the same bug again.
 	Calls Sequence
 }
 
@@ -45,8 +45,9 @@ const (
 	Marathon = "marathon"
 	// MarathonCrash lets a holder crash after as long a hold as that of Marathon.
 	MarathonCrash = "marathon-crash"
-	// LongWait keeps a client waiting for longer than one ttl, and then tests the lease that the
-	// client gets.
+	// LongWait keeps a client waiting for longer than a fixed lease lasts, and then tests the lease
+	// that the client gets. If a library counts the ttl from the start of the wait, that lease has
+	// already expired.
 	LongWait = "long-wait"
 	// Burst lets three clients take turns as fast as they can, with blocking acquires.
 	Burst = "burst"
@@ -77,8 +78,8 @@ var Scripts = sync.OnceValue(func() []Script {
 	}
 })
 
-// Suits reports whether the script makes sense for a lock with the declared contract c and the
-// measured profile m. For example, a very long hold needs a lease that is renewed, and a takeover
+// Suits reports whether the script makes sense for a lock whose declared contract is c and whose
+// measured profile is m. For example, Marathon needs a lease that is renewed, and TakeoverBurst
 // needs a lease that expires.
 func (s Script) Suits(c history.Contract, m history.Profile) bool {
 	switch s.Name {

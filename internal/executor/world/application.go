@@ -18,9 +18,9 @@ import (
 
 // A Host is the Machine on which a replica of an application runs.
 //
-// The [Client] that runs on a Host is not the replica itself but its supervisor, which starts the
-// replica's process with Start. A crash fault kills only that process. The Host and its proxies
-// survive, so the replica's next process connects to the same addresses.
+// A Host runs a supervisor, which is Go code that implements the interface [Client]. The supervisor
+// starts the replica's process by calling Start. A crash fault kills only that process. The Host
+// and its proxies survive, so the replica's next process connects to the same addresses.
 type Host interface {
 	Machine
 	// Start starts a process of the replica, with exactly the environment env, and calls onLine for
@@ -45,8 +45,9 @@ func (in *incarnation) Start(command, env []string, onLine func(string)) (*live.
 		}
 		env = slices.Concat(env, clockEnv)
 	}
-	// Take the mutex before the process starts. The first request of the process may fire a fault,
-	// and that fault needs p.process. The mutex makes the fault wait until p.process has been set.
+	// Take the mutex before the process starts. The very first request of the process may fire a
+	// fault, such as a pause, that sends a signal to p.process. The mutex makes that fault wait
+	// until p.process has been set below.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	process, err := in.slot.files.StartProgram(command, env, onLine)
@@ -77,8 +78,8 @@ func (in *incarnation) Direct() subject.Server {
 }
 
 // replicaTarget returns what is needed to inject faults into a replica: its proxies, files and
-// clock, and functions that signal its process. A fault that ends the replica only sends such a
-// signal. The incarnation, which is the replica's Host, keeps running.
+// clock, and functions that send signals to its process. A fault such as a crash ends the replica's
+// process, but not the incarnation (the Host) on which that process ran.
 func (s *slot) replicaTarget() live.Client {
 	// signal returns a function that calls send with the replica's latest process, if there is one.
 	signal := func(send func(*live.Process)) func() {
@@ -95,8 +96,9 @@ func (s *slot) replicaTarget() live.Client {
 		Terminate: signal((*live.Process).Terminate),
 		Restart:   func() {}, // the supervisor starts the next process, not the world
 	}
-	// The method Orphan kills the main process but not its children. Its error can be ignored:
-	// Orphan fails only on systems other than Linux, and there checkReplica refuses this fault.
+	// The fault KillMain kills a replica's main process but not its children, which is what the
+	// method Orphan does. Its error can be ignored: Orphan fails only on systems other than Linux,
+	// and there checkReplica refuses this fault.
 	c.KillMain = signal(func(p *live.Process) { _ = p.Orphan() })
 	c.Crash = func() {
 		// Reading s.current needs no mutex, because the incarnation of a replica is never replaced.

@@ -24,8 +24,9 @@ import (
 // Command returns a subject with the given name for a program that speaks the subject protocol
 // (docs/reference/subject-protocol.md). The argument "command" is the executable and its arguments.
 //
-// Command starts the program once to get its description, which includes its capabilities. The
-// returned subject starts the program again when it is first asked for one of these:
+// Command starts the program once and asks it to describe its lock. Some questions cannot be
+// answered from that description. So the returned subject starts the program again when it is first
+// asked for one of these:
 //
 //   - the lock's promises under lease settings that it has not been asked about before;
 //   - whether the program's wall clock can be offset.
@@ -68,8 +69,9 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 	return s, nil
 }
 
-// describeTimeout is the longest time that describeProgram waits for a program's description. It
-// applies even if the host starves the program of CPU time throughout.
+// describeTimeout is the longest time that describeProgram waits for a program's description.
+// program.Describe has a shorter timeout, but that one does not count time in which the program is
+// starved of CPU time. On an overloaded host it might therefore never expire.
 const describeTimeout = 2 * time.Minute
 
 // An inspectedProcess is a program.Transport with a hook. Its method Close first calls the hook,
@@ -107,8 +109,10 @@ func describeProgram(
 	return program.Describe(ctx, rt, inspectedProcess{stalls.Watch(p), inspect}, s)
 }
 
-// verifyClock returns nil if libfaketime can offset the wall clock of a program, and otherwise an
-// error that says why not. To find out, it starts the program once with an offset clock.
+// verifyClock returns nil if the wall clock of a program can be offset, and otherwise an error that
+// says why not. The offset comes from libfaketime, a library that is loaded into a process to
+// change the time that the process reads. That does not work for every program, so verifyClock
+// starts the program once with an offset clock.
 //
 // If the program's description includes a reading of its wall clock, that reading must show the
 // offset. If there is no reading, verifyClock instead checks with faketime.Clock.Reaches that all

@@ -18,8 +18,8 @@
 //
 // A subject, the lock under test, takes one of four forms:
 //
-//   - A lock that uses a Store is Go code that reaches its backend only through the lock.Store that
-//     the world gives it. Only this form can run in the simulator.
+//   - A lock that uses a Store is Go code that reaches its backend only through a lock.Store, an
+//     interface that the world provides. Only this form can run in the simulator.
 //   - An in-process library is Go code that runs in this process, and opens its own connections to
 //     the server.
 //   - A program is an adapter in a child process, to which the executor sends calls in the subject
@@ -36,6 +36,7 @@
 // [Machine].
 //
 // An incarnation of a program normally has a child process to itself. But some programs can serve
-// many clients from one process, which several worlds then share. An incarnation's place in such a
-// process is called its seat; see pool.go.
+// many clients from one process. Probes run side by side in separate worlds, and the clients of
+// those worlds can then share a process. An incarnation's place in such a process is called its
+// seat; see pool.go.
 package world

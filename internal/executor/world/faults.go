@@ -20,10 +20,10 @@ import (
 // LiveKinds parses a value of the flag --faults, for a run of the subject on the real backend k. It
 // returns the kinds of faults that the run is to inject.
 //
-// In the flag, the word "all" or the name of a group stands for several kinds. Of those, LiveKinds
-// selects only the kinds that can be injected in this run. The kinds that it leaves out are its
-// second result, so that a report can say what was not tested. A kind that the flag names
-// explicitly is always selected.
+// In the flag, the word "all" or the name of a group, such as "network", stands for several kinds.
+// Of those, LiveKinds selects only the kinds that can be injected in this run. The kinds that it
+// leaves out are its second result, so that a report can say what was not tested. A kind that the
+// flag names explicitly is always selected.
 func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, omitted []fault.Effect, err error) {
 	lacks, err := Lacks(k, subject)
 	if err != nil {
@@ -46,13 +46,14 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 // open the backend, so a fault that seems possible here may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
-	// A backend lists the fault Partition only if it has a network. Without a network there is no
+	// k.Faults includes Partition only if the backend has a network. Without a network there is no
 	// proxy, and the clients reach the backend directly.
 	direct := !slices.Contains(listed, fault.Partition)
 	// An external subject makes its own requests, instead of calling a lock.Store of the world.
 	own := External(subject)
-	// Without a proxy, the requests of a child process can still be seen, by tracing its system calls
-	// on files. "unseen" means that neither a proxy nor tracing is available.
+	// A backend without a network may keep its locks in files. The system calls that a child
+	// process makes on those files can be traced, and then take the place of requests. The variable
+	// unseen is true if there is neither a proxy nor such tracing.
 	unseen := direct && !traceable(subject)
 	return live.Lacks{
 		live.Proxies:        direct,
@@ -74,12 +75,13 @@ func traceable(s subjects.Subject) bool {
 	return (s.Program != nil || s.Application != nil) && filecall.Available() == nil
 }
 
-// tracesFiles reports whether this world traces the system calls that its clients make on their
-// shared directory, and treats those calls as requests.
+// tracesFiles reports whether this world traces the system calls that its clients make on the
+// lock's files in l.directory, and treats those calls as requests.
 func (l *Live) tracesFiles() bool {
 	atCalls := func(f fault.Fault) bool { return f.AtRequest() || f.Effect == fault.Hold }
 	// Tracing slows a program down. So a run other than a probe is traced only if one of its faults
-	// acts on requests.
+	// needs to see requests: a fault that is aimed at a request, or fault.Hold, which holds
+	// requests back.
 	needed := l.Scenario.Kind.IsProbe() || slices.ContainsFunc(l.Scenario.Plan, atCalls)
 	return needed && l.directory != "" && traceable(l.Subject)
 }

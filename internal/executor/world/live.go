@@ -59,17 +59,17 @@ type Live struct {
 // If the argument shared is true, the clients run in processes that they share with the clients of
 // other worlds on this server. The subject must then be a program with protocol.CanHostMany.
 func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, err error) {
-	// Refuse a program that failed to report its promises, because the run would silently check
-	// none of them.
+	// Refuse a program that failed to report its promises. It would seem to make no promises, so
+	// the run would check none, and could pass for that reason.
 	for i := range c.Scenario.Clients {
 		if p := c.Subject.ForClient(i).Program; p != nil && p.DescribeErr != nil && p.DescribeErr() != nil {
 			return nil, p.DescribeErr()
 		}
 	}
 	l := &Live{Config: c, server: s, choices: live.NewSyncChooser(sim.NewRandom(c.Scenario.Seed))}
-	// Give each world a directory of its own, because worlds run side by side. Some clients lock
-	// their whole directory. If a fault stopped such a client in a common directory, the clients of
-	// the other worlds would be blocked too.
+	// Give each world a directory of its own, because worlds run side by side. Some libraries lock
+	// the whole directory while they work on one of its files. If a fault paused a client at that
+	// moment, the client would block all others that use the directory, even in other worlds.
 	if parent := backend.Directory(s.instance); parent != "" && External(c.Subject) {
 		if l.directory, err = os.MkdirTemp(parent, ""); err != nil {
 			return nil, err
@@ -80,8 +80,8 @@ func (s *Server) NewLive(ctx context.Context, c Config, shared bool) (_ *Live, e
 	l.ctx, l.stop = context.WithCancelCause(context.WithoutCancel(ctx))
 	l.stalls = stall.New(l.started)
 	l.stalls.WatchHost()
-	// Keep a log if the requests can be seen somewhere: at a proxy, at the Store, or by tracing the
-	// clients' system calls on files.
+	// Keep a log if the requests can be seen somewhere: at a proxy, as calls of a lock.Store, or by
+	// tracing the clients' system calls on files.
 	if s.instance.Address(0) != "" || !External(c.Subject) || l.tracesFiles() {
 		l.log = wire.NewLog(l.Now, c.OnRequest)
 	}
@@ -119,19 +119,20 @@ func (l *Live) checkPlan() (err error) {
 // of the host's monotonic clock at the creation of the world, or 0 if that clock cannot be read.
 func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool) error {
 	i := len(l.slots)
-	// Mark the new client as crashed and "parked", which means that the next call of Run starts it.
-	// ParkVictim leaves a client in the same state, so Run needs only one way to start clients.
+	// The new client begins as if it had crashed once (down is 1). It is also "parked", which means
+	// that the next call of Run restarts it. So a first start needs no code of its own.
 	s := &slot{run: l, index: i, faults: live.NewStoreFaults(OwnerName(i), l.choices), parked: true, down: 1}
 	l.slots = append(l.slots, s)
 	if err := l.addProxies(s); err != nil {
 		return err
 	}
-	// Each clock starts at a random reading, to expose a lock that compares the monotonic clocks of
-	// two clients.
+	// Each clock starts at a random reading, as the monotonic clocks of separate hosts do. If all
+	// clocks started at 0, a lock that wrongly compares c0's reading with c1's would seem to work.
 	clock := live.ClockConfig{Now: time.Duration(l.choices.Choose("boot", uint64(time.Hour))), Wall: sim.Epoch}
 	if l.Subject.Program != nil {
-		// A program reads the host's clocks. The client's clock must show the same readings, so
-		// that the timestamps that the program reports can be converted to true time.
+		// A program reads the host's clocks, and reports timestamps from them. Those timestamps are
+		// converted to true time with s.clock, so s.clock must show the same readings as the host's
+		// clocks.
 		clock = live.ClockConfig{Now: cmp.Or(uptime, clock.Now), Wall: time.Duration(l.started.UnixNano())}
 		s.program.described = l.Subject.ForClient(i).Program
 		s.program.lane.client = i
@@ -155,19 +156,19 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 func (l *Live) addProxies(s *slot) error {
 	addresses := backend.Addresses(l.server.instance, s.index)
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
-	// An application's proxies need to know the server's protocol if the probe's fault can fire at
-	// more than one request (Fault.Repeats). This applies only to a protocol in which a proxy can
-	// deliver a request twice (Protocol.Repeats).
-	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
-	// The proxies of a subject that opens its own connections need the protocol if a fault of the
-	// plan can fire at more than one request.
+	// Some faults, such as a duplicated request, can be injected only if the proxy is told the
+	// server's protocol. But a proxy that has been told also reports an error for a connection that
+	// does not follow the protocol. So tell the proxies in only two cases. Both involve a fault
+	// that can fire at more than one request (Fault.Repeats).
 	//
-	// Do not give the protocol to other proxies. A proxy that knows the protocol reports an error
-	// for every connection that does not follow it.
+	// In the first case, the subject is an application, and its probe has such a fault. The
+	// protocol must also be one in which a proxy can deliver a request twice (Protocol.Repeats).
+	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
+	// In the second case, the subject opens its own connections, and the plan has such a fault.
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
 	}
-	// Log the requests either at the proxies or as calls of the Store, but not at both.
+	// Log the requests either at the proxies or as calls of the lock.Store, but not at both.
 	if External(l.Subject) || l.Log == LogTraffic && len(addresses) > 0 {
 		config.Log = l.log
 	} else {
@@ -205,11 +206,12 @@ func (s *slot) fetchCredentials(ctx context.Context) error {
 		return fmt.Errorf("client c%d: %w", s.index, err)
 	}
 	s.access = connection.Access
-	// Register the secrets so that Mask hides them in messages. A secret that comes from a file,
-	// such as a kubeconfig, has not been registered before.
+	// Register the secrets so that Live.Mask hides them in messages. Mask already knows the secrets
+	// that this process was started with, but not one that was read from a file, such as a
+	// kubeconfig.
 	s.run.server.secrets.Add(s.access.Token)
-	// Temporary servers use one ordinary word as both user name and password. Do not register such
-	// a password, because Mask would hide that word in every message.
+	// A temporary test server may use one ordinary word as both user name and password. Do not
+	// register such a password, because Mask would hide that word in every message.
 	if s.access.Password != s.access.User {
 		s.run.server.secrets.Add(s.access.Password)
 	}
@@ -231,8 +233,9 @@ func (s *slot) target() live.Client {
 		if live.CanStop {
 			c.Stop, c.Continue = s.program.stop, s.program.resume
 		}
-	// Only a lock that uses a Store reads s.clock. An in-process library reads the clock of this
-	// process, which no fault can change.
+	// This is the case of a lock that uses a Store. Such a lock reads the time from s.clock, so
+	// faults can change its clock. The remaining form, an in-process library, gets no c.Clock,
+	// because it reads the real clock of this process.
 	case !subject.RealServer:
 		c.Clock = s.clock
 	}
@@ -252,8 +255,9 @@ func (l *Live) Run(ctx context.Context, main func(context.Context, lock.Runtime)
 	return nil
 }
 
-// ParkVictim stops client 0, the victim of probes, as a crash would. The client stays down, or
-// "parked", until the next call of Run starts it afresh.
+// ParkVictim stops client 0, the victim of probes, as a crash would, so that one probe's victim
+// does not affect the next probe. The client stays down, or "parked", until the next call of Run
+// starts it afresh.
 func (l *Live) ParkVictim() {
 	if s := l.slots[0]; !s.parked {
 		s.parked = true
@@ -268,12 +272,14 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	p := &s.program
 	p.mu.Lock()
 	if s.parked {
-		// The next Run starts a new client, so choose its kind of process. A fault that pauses a
-		// process or sets its wall clock needs a process without other clients.
+		// The victim is down, and the next Run starts it. Choose the kind of process that it gets.
+		// A fault that pauses a process or sets its wall clock would hit every client in that
+		// process, so for such a fault the victim needs a process to itself.
 		p.fakeClock = skewsWall(fault.Plan{f}, 0)
 		p.lane = lane{alone: p.fakeClock || f.Effect == fault.Pause, fakeClock: p.fakeClock}
 	} else {
-		// The client stays in its current process. Remember the probe that it served before.
+		// The victim of the previous probe is reused. Remember that probe for Facts.Earlier,
+		// because state that it left in the process may explain a finding of this probe.
 		p.earlier = append(p.earlier, p.lane.probe)
 	}
 	p.lane.probe = probe
@@ -394,8 +400,8 @@ func (l *Live) Close() error {
 	l.stop(errOver)
 	l.background.wait()
 	l.stalls.Close()
-	// Kill the replicas of an application before shutdownTimeout starts to count, because on a busy
-	// host the killing alone may take longer than that timeout.
+	// Kill the replicas of an application before the shutdownTimeout below begins. On a busy host,
+	// killing them may take longer than that timeout, and would be mistaken for a hang.
 	for _, s := range l.slots {
 		if process := s.program.ownProcess(); process != nil && l.Subject.Application != nil {
 			process.Kill()
@@ -418,9 +424,10 @@ func (l *Live) Close() error {
 			err = errors.Join(err, s.program.closeClock())
 		}
 	}
-	// A shared process outlives this world, and may go on connecting to the proxies. The proxies
-	// therefore keep their ports until every such process has ended. Otherwise a new listener could
-	// be given one of the ports, and would receive those connections.
+	// A shared process outlives this world, and a library in it may keep reconnecting to this
+	// world's proxies. If the proxies closed now, a proxy of another world could be given one of
+	// their ports, and would take those connections for its own client's. So close the proxies only
+	// when every such process has ended.
 	l.server.closing.Go(func() {
 		l.hosted.Wait()
 		for _, s := range l.slots {

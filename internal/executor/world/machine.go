@@ -27,13 +27,15 @@ func (in *incarnation) Env() subject.Env {
 	}
 }
 
-// Choose implements Machine. Each client has its own streams of random numbers, so that its choices
-// do not depend on how the host schedules the other clients.
+// Choose implements Machine. The parameter stream names a sequence of random numbers. Each client
+// has its own sequences. If c0 and c1 drew from the same one, the numbers that c0 gets would depend
+// on which of the two the host happened to run first.
 func (in *incarnation) Choose(stream string, n uint64) uint64 {
 	return in.slot.run.choices.Choose(stream+"/"+OwnerName(in.slot.index), n)
 }
 
-// Access implements Machine. The protected resource is in this process, so f runs at once.
+// Access implements Machine. f stands for a holder's use of the resource that the lock protects. In
+// the live world that resource is in this process, so f runs at once, with no network delay.
 func (in *incarnation) Access(ctx context.Context, f func()) error {
 	if in.runtime.Context().Err() != nil {
 		return live.ErrKilled
@@ -46,12 +48,13 @@ func (in *incarnation) Access(ctx context.Context, f func()) error {
 }
 
 // ReachedAt implements Machine. It returns the true time at which the client's clock showed the
-// given local time. The clock remembers how fast it has run at all times, so the result is exact
-// even long after that moment.
+// given local time. ok is false if the clock has not got that far by the true time "now". The clock
+// remembers how fast it has run at all times, so the result is exact even long afterwards.
 func (in *incarnation) ReachedAt(local, now time.Duration) (at time.Duration, ok bool) {
 	clock := in.slot.clock
 	if at, ok = clock.TrueAt(local); !ok {
 		// Either the clock had passed that local time before the run began, or it never gets there.
+		// In the first case, report that it got there at the true time 0.
 		return 0, local <= clock.At(0)
 	}
 	return at, at <= now
@@ -63,9 +66,10 @@ func (in *incarnation) TrueAt(local time.Duration) time.Duration {
 	return at
 }
 
-// CertainUntil implements Machine. It returns "last", the time of the last poll that found the
-// lease unchanged (see Watch). In real time, the lease may have changed at any moment after that
-// poll.
+// CertainUntil implements Machine. It returns the latest time at which a lease was certainly
+// unchanged, given two successive polls (see Watch). The first poll, at the time "last", found the
+// lease unchanged, and the second found a change. The change may have come right after the first
+// poll, so the result is "last".
 func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { return last }
 
 // Open implements Machine. If the subject is not a program, Open creates the Locker in this
@@ -92,8 +96,8 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// If the client crashed while the process was starting, killProgram has run too early to see
-	// the process, so kill the process here.
+	// If the client crashed while the process was starting, the crash could not kill the process,
+	// because in.process was not set yet. So kill the process here.
 	if in.killed {
 		process.Kill()
 		return c.Locker(), nil
@@ -112,9 +116,10 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	// The lane is the key by which the pool chooses a shared process. Client 0 is the one that
-	// crashes in probes, so give its next incarnation another lane. A crash does not kill a shared
-	// process, so the next incarnation would otherwise find this one's state there.
+	// The pool chooses a shared process by a key called a lane. Change the lane of client 0, which
+	// a probe's fault may crash, so that its next incarnation joins another process. A crash does
+	// not kill a shared process. If the client came back to the same process, it could find the
+	// lock library's state still in memory, which is impossible after a real crash.
 	p.lane.successor = !lane.successor && lane.client == 0
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)
@@ -124,8 +129,8 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	c := program.Start(env, s, p.described.Can)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// If the client crashed while it was joining, killProgram has run too early to see the seat, so
-	// close the seat here.
+	// If the client crashed while it was joining, the crash could not close the seat, because
+	// in.seat was not set yet. So close the seat here.
 	if in.killed {
 		s.Close()
 		return c.Locker(), nil
@@ -139,16 +144,20 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	return c.Locker(), nil
 }
 
-// Watch implements Machine. It starts a goroutine that calls poll at a short interval, and once
-// more when the lock reports the end of the lease.
+// Watch implements Machine. The parameter poll is a function that records any expiry or loss of the
+// lease l, and returns false when the lease can no longer change. Watch starts a goroutine that
+// calls poll() at a short interval, and once more when the lock reports the end of the lease.
 //
-// A late poll cannot make a correct lock fail, because it never lengthens the recorded hold. An
-// expiry is dated by the client's clock, and a loss by the poll before the one that noticed it.
+// A poll that comes late does not lengthen the recorded hold, and so cannot make a correct lock
+// show an overlap. For example, c0's lease ends at 5.00s, c1 gets the lock at 5.01s, and c0 is next
+// polled at 5.02s. If the lease expired, the history ends c0's hold at the deadline, 5.00s. If the
+// lease was lost, the history ends the hold at the previous poll, when it was still intact.
 func (in *incarnation) Watch(l subject.Lease, poll func() bool, _ func() (time.Duration, bool)) Watch {
 	every := min(max(in.slot.run.Scenario.TTL.D()/50, time.Millisecond), 20*time.Millisecond)
 	if _, remote := l.(subjects.Remote); remote {
-		// The lease of a program changes only when a message from the program arrives, and each
-		// such message is followed by a poll. Polling at an interval would add nothing.
+		// The lease of a program is known only from the program's messages. Package call polls the
+		// lease when it gets news of a renewal or the answer to a query, and a loss ends the sleep
+		// below. Polling at an interval would add nothing.
 		every = Forever
 	}
 	if lost := l.Lost(); poll() {

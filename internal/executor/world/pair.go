@@ -19,8 +19,8 @@ import (
 
 // Pair combines two subjects, called its members, into one. The even-numbered clients run the
 // first subject, and the odd-numbered clients run the second. The pair has the name of the first
-// subject. It has only the abilities that both subjects have; [Unshared] lists the abilities that
-// are left out.
+// subject. It has only the abilities, such as a shared mode or reentry, that both subjects have;
+// [Unshared] lists the abilities that are left out.
 //
 // Pair returns an error if the two subjects cannot share a run, for example because only one of
 // them is a program. Pair does not compare their contracts and promises, which depend on the lease
@@ -72,9 +72,11 @@ func Pair(a, b subjects.Subject) (subjects.Subject, error) {
 }
 
 // validatePair returns an error if either subject rejects the settings, or if the subjects disagree
-// on when two clients may hold the lock at once. They must agree because a history is checked
-// against one set of rules. The stricter rules would wrongly blame one subject, and the looser
-// rules would wrongly excuse the other.
+// on when two clients may hold the lock at once.
+//
+// They must agree because a history is checked against one set of rules. For example, one subject
+// is a mutex, and the other is a semaphore with two permits. The rules of the mutex would blame the
+// semaphore for having two holders. The rules of the semaphore would let the mutex have two.
 func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 	p, q := a.PromisesFor(set), b.PromisesFor(set)
 	switch {
@@ -99,8 +101,10 @@ func validatePair(a, b subjects.Subject, set subject.Settings) (err error) {
 // differ at all, only the basic safety promises remain: Holders, FencedOnly, Tokens and
 // ShortestLease.
 //
-// Any other promise is dropped even if both locks make it. Its meaning may depend on a second
-// promise, in which the locks differ.
+// Any other promise is dropped even if both locks make it, because its meaning may depend on a
+// promise in which the locks differ. For example, HandOff limits the time of a hand-off, but
+// HandOffRoundTrips extends that limit. Two locks with the same HandOff may thus have different
+// limits.
 func commonPromises(p, q history.Promises) history.Promises {
 	if p == q {
 		return p

@@ -26,23 +26,25 @@ type pool struct {
 // A lane is the key by which the pool chooses a process for a client. Only clients with equal lanes
 // share a process.
 //
-// Clients that compete for one lock are always in different lanes. A lock's code may have global
-// state. Two competitors in one process would share that state, which clients on separate hosts
-// cannot do.
+// Clients that compete for one lock belong to one world. They differ in the field client, and so
+// never share a process. That matters because a lock library may have global state. Two competitors
+// in one process would share that state, which clients on separate hosts cannot do.
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// The field "successor" flips at each restart of client 0, the victim of a probe, so that the
-	// client moves to another process. The old process survives the client's crash, and may still
-	// have state that a real crash would have destroyed.
+	// The field successor alternates between false and true at each restart of client 0, the victim
+	// of a probe. That changes the lane, so the client moves to another process. The move is needed
+	// because the old process survives the client's crash, and may still have state that a real
+	// crash would have destroyed.
 	successor bool
 	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
 	// affect every client in the process, so the process hosts only one client at a time.
 	alone bool
 	// fakeClock is set if the process needs a wall clock that can be set.
 	fakeClock bool
-	// The field "probe" is the name of the probe that the client will run, for sharedProcess.served.
-	// pool.join clears the field before it compares lanes.
+	// The field probe is the name of the probe that the client will run. It is not part of the key:
+	// pool.join adds the name to sharedProcess.served, and clears the field before it compares
+	// lanes.
 	probe string
 }
 
@@ -62,7 +64,8 @@ type sharedProcess struct {
 
 	// seats is the number of clients that the process hosts now.
 	seats int
-	// served has the name of the probe of every client that the process has hosted so far.
+	// The field served has an element for each client that the process has hosted so far. The
+	// element is the name of that client's probe.
 	served []string
 	// runs has every world that has had a client in the process.
 	runs []*Live
@@ -85,7 +88,8 @@ const (
 type seat struct {
 	*live.Channel
 	host *sharedProcess
-	// earlier names the probes that the process had served before this client joined.
+	// The field earlier names the probes that the process had served before this client joined.
+	// State that they left in the process may explain a finding, so a report can list them.
 	earlier []string
 	// leave gives the seat back to the pool. Only its first call has an effect.
 	leave func()
@@ -136,7 +140,8 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 	if n := len(h.served); n >= maxServed || n%memoryEvery == 0 && h.Memory() > maxProcessMemory {
 		p.hosts = slices.Delete(p.hosts, i, i+1)
 	}
-	// While the client has its seat, the stalls of the process count as stalls of its world.
+	// A stall of the process delays this client, so count such stalls as stalls of the client's
+	// world. Calling exclude() ends that, when the client leaves.
 	exclude := l.stalls.Include(h.stalls)
 	s.leave = sync.OnceFunc(func() {
 		exclude()
