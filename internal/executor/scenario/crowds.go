@@ -4,9 +4,12 @@ package scenario
 // store, and which Behavior each has.
 //
 // Some bugs need more clients than a run usually has, so some seeds get one of two kinds of large
-// run. In a crowd, many clients contend for the same locks. In a fleet, each client holds a lock of
-// its own, and the clients compete only for the time of a store that serves one request after
-// another. Now and then the network holds back the messages of all clients of a fleet.
+// run:
+//
+//   - In a crowd, many clients contend for the same locks.
+//   - In a fleet, each client holds a lock of its own. The clients still slow each other down,
+//     because the store serves only one request at a time. The faults of a fleet delay the messages
+//     of all clients together, so that the store then gets a burst of requests.
 
 import (
 	"slices"
@@ -30,11 +33,13 @@ const (
 	fleet
 )
 
-// population draws from the scenario's seed whether the run is a crowd, a fleet or neither. p has
-// the subject's promises.
+// The method population draws from the scenario's seed whether the run is a crowd, a fleet or
+// neither. The parameter p has the subject's promises.
 //
-// A crowd tests whether a holder keeps its lease whatever other clients do. So a run can be a crowd
-// only if the subject promises that, by declaring a MaxRoundTrip; see copesWithDistance.
+// Both kinds of large run test whether a holder keeps its lease while many other clients are
+// active. Not every lock guarantees that. One that does says so with the promise p.MaxRoundTrip: "a
+// holder keeps its lease, whatever other clients do, if its round trips take at most this long". So
+// only a subject with that promise gets large runs; see copesWithDistance.
 func (s Scenario) population(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
@@ -43,8 +48,9 @@ func (s Scenario) population(p history.Promises) population {
 	switch {
 	case r.Choose("crowd", 1000) >= s.Workload.Crowd:
 		return ordinary
-	// A quarter of the crowds become fleets, if the subject also promises to cope with outages and
-	// with a slow store.
+	// A quarter of the large runs are fleets. A fleet has outages and a slow store, so the subject
+	// must also promise to survive outages (MaxOutage), and slow round trips on a lock that nobody
+	// else wants (MaxQuietRoundTrip).
 	case r.Choose("crowd", 4) == 0 && min(p.MaxOutage, p.MaxQuietRoundTrip) > 0:
 		return fleet
 	}
@@ -52,7 +58,8 @@ func (s Scenario) population(p history.Promises) population {
 }
 
 // withCrowd returns s with the numbers of clients and locks for a crowd or a fleet, if the run is
-// one. It never lowers those numbers, and saves the original ones in s.AskedFor.
+// one. It never lowers those numbers, and saves the original ones in s.AskedFor. In any run it also
+// clears s.Leases, which has one entry for each client and so may no longer fit.
 func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 	// Undo what an earlier Draw did for another seed.
 	if asked := s.AskedFor; asked != nil {
@@ -85,19 +92,21 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 	distance := func(limit time.Duration) Duration { return Duration(limit / 8 * time.Duration(1+choose(8))) }
 	behavior := func(of ...Behavior) Behavior { return of[choose(len(of))] }
 	readers := mayRead && s.Workload.Shared > 0 && choose(2) == 0
-	// All clients but the first few are alike.
+	// Most clients are alike. The exceptions, c0 and up to three others, are set below.
 	most := Client{Behavior: behavior(Lingering, Occasional, Hurried), Reader: readers}
 	if choose(2) == 0 {
 		most.Distance = distance(p.MaxRoundTrip / 4)
 	}
 	clients := slices.Repeat([]Client{most}, s.Clients)
-	// c0 is at least as far away as the other clients.
+	// c0 is at least as far from the store as the other clients, so it has the hardest time renewing
+	// a lease.
 	clients[0] = Client{
 		Distance: max(most.Distance, distance(p.MaxRoundTrip/4)),
 		Behavior: behavior(Lingering, Hurried),
 		Reader:   readers && choose(2) == 0,
 	}
-	// At most three clients take very short turns, because more would take too long to simulate.
+	// Give up to three clients a behavior with very short turns. With more such clients, the run
+	// would take too long to simulate.
 	for i := range min(choose(4), s.Clients-1) {
 		clients[1+i].Behavior = behavior(Impatient, Busy)
 	}
@@ -108,9 +117,9 @@ func (s Scenario) drawCrowd(p history.Promises, mayRead bool) []Client {
 // request.
 //
 // That service time is chosen so that the clients' renewals keep the store busy for 10 to 30
-// percent of the run. If necessary, the service time is reduced until the store can answer one
-// request of every client within p.MaxRoundTrip. The subject promises nothing for slower round
-// trips.
+// percent of the run. It is then reduced, if necessary, so that the store can serve one request of
+// every client within p.MaxRoundTrip. That matters when all clients send at once. If the last of
+// them had to wait longer for its reply, even a correct lock would be allowed to lose its lease.
 func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime Duration) {
 	percent := Duration(10 + sim.NewRandom(s.Seed).Choose("fleet/load", 21))
 	var perSecond float64 // renewals per second, of all clients together
@@ -128,10 +137,13 @@ func (s Scenario) drawFleet(p history.Promises) (clients []Client, serviceTime D
 // must not be nil.
 func (s Scenario) Backlog() time.Duration { return time.Duration(s.Clients) * s.World.ServiceTime.D() }
 
-// copesWithDistance reports whether the run may have clients that are far from the store. A probe
-// never has any. A random run may have them if the subject promises to tolerate round trips that
-// are more than twice as slow as those of a near client. sim.MaxRoundTrip is a near client's
-// slowest round trip.
+// copesWithDistance reports whether the run may have clients that are far from the store, that is,
+// clients with time added to each round trip. A probe never has any.
+//
+// Even without added time, a simulated round trip takes up to sim.MaxRoundTrip. The subject
+// promises to keep its leases with round trips of up to p.MaxRoundTrip. Only the difference between
+// the two can be added. So require a promise of more than twice sim.MaxRoundTrip, which leaves a
+// difference that is worth testing.
 func (s Scenario) copesWithDistance(p history.Promises) bool {
 	return p.MaxRoundTrip > 2*sim.MaxRoundTrip && s.Probe == nil
 }
@@ -139,8 +151,9 @@ func (s Scenario) copesWithDistance(p history.Promises) bool {
 // drawClients draws the clients of a run that is neither a crowd nor a fleet. It also returns the
 // number of round trips that it takes to open a connection (Variant.Handshake).
 //
-// With the probability Workload.Uneven, drawClients makes the network slow in one of three ways.
-// Each way tests whether c0 keeps its lease. The slowness stays within the limits that the subject
+// c0 gets the behavior Lingering, so it holds some leases for long enough to need renewals. With
+// the probability Workload.Uneven, drawClients also makes the network slow in one of three ways, to
+// test whether those renewals still succeed. The slowness stays within the limits that the subject
 // promises to cope with.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
@@ -148,8 +161,8 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 	}
 	r := sim.NewRandom(s.Seed)
 	choose := func(n int) int { return int(r.Choose("world/clients", uint64(n))) }
-	// upTo draws a distance such that a client's slowest round trip takes between limit/2 and
-	// limit.
+	// upTo draws a distance, such that a client's slowest round trip takes between limit/2 and limit.
+	// That round trip takes the distance plus sim.MaxRoundTrip.
 	upTo := func(limit time.Duration) Duration {
 		return Duration(max(0, limit-sim.MaxRoundTrip-time.Duration(r.Choose("world/clients", uint64(limit/2)+1))))
 	}
@@ -159,8 +172,8 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		return clients[:1], 0
 	}
 	// Choose one of the three ways. If the clients have their own lease settings (s.Leases), always
-	// take the third. A client may then have a short request timeout, and with the first two ways
-	// its requests could take longer than that timeout.
+	// take the third. The first two can make a request very slow, and a client that has drawn a short
+	// request timeout might then never get a reply in time.
 	switch kind := choose(3); {
 	case kind == 0 && s.Leases == nil:
 		// Slow round trips with little contention: either c0 alone is far away, or all clients are.
@@ -168,9 +181,9 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		own := upTo(slowest)
 		others := Duration(0)
 		if choose(3) > 0 {
-			// All clients are far away. The promise MaxQuietRoundTrip applies only while nobody
-			// else wants the lock, but the other clients do ask for it now and then. So leave a
-			// margin of a quarter of the promised time.
+			// All clients are far away. The subject tolerates round trips of MaxQuietRoundTrip only while
+			// nobody but the holder wants the lock. Here the other clients do ask for it now and then, so
+			// use at most three quarters of that limit.
 			own = upTo(slowest * 3 / 4)
 			others = own
 		}
@@ -179,7 +192,8 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 		clients[0] = Client{Distance: own, Behavior: Lingering}
 	case kind == 1 && s.Leases == nil:
-		// Connections that are slow to open: the handshake takes many round trips.
+		// Connections that are slow to open: the handshake takes many round trips. Choose the distance
+		// so that the whole handshake takes at most tripsPerConnect times p.MaxRoundTrip.
 		handshake = maxHandshake/3 + choose(maxHandshake*2/3+1)
 		distance := upTo(p.MaxRoundTrip * tripsPerConnect / time.Duration(handshake))
 		for i := range clients {
@@ -187,9 +201,11 @@ func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake i
 		}
 	default:
 		// c0 is far away, while c1 and perhaps others are near the store and take very short turns.
+		// They may thus change the lock's record between the read and the write of a renewal by c0.
 		//
-		// CrashLooping is slow to simulate, because its many crashes make the lock's record grow. So
-		// it is drawn less often than the other behaviors, and is given only to c1.
+		// A CrashLooping client crashes again and again while it waits, and each crash may leave a dead
+		// waiter in the lock's record. A long record is slow to simulate, so that behavior is drawn
+		// less often than the others, and is given only to c1.
 		near := []Behavior{Impatient, Impatient, ShortLived, ShortLived, Busy, Busy, CrashLooping}[choose(7)]
 		clients[0].Distance = upTo(p.MaxRoundTrip)
 		for i := 1; i < len(clients); i++ {

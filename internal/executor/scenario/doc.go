@@ -8,8 +8,8 @@
 //
 // # The phases of a random run
 //
-// A scenario describes either one probe or a random run. A random run has up to three periods, which
-// are called phases. (They have nothing to do with the phase of an event.)
+// A scenario describes either one probe or a random run. A random run has up to three parts, which
+// are called phases. (They have nothing to do with the phase of an event in a history.)
 //
 //	| prologue | safety phase, with faults | liveness phase, without faults |
 //	0                                    HealAt                           Length
@@ -28,7 +28,8 @@
 //   - A [Behavior] makes one simulated client depart from the usual turns.
 //   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
 //     survives; see history.Promises.
-//   - To draw a value is to choose it pseudo-randomly from the seed. Each kind of choice has its
-//     own named stream of numbers, so that one kind of choice does not affect another. Renaming a
-//     stream, or changing the order of its draws, changes the run of every seed.
+//   - To draw a value is to choose it pseudo-randomly from the seed. The seed gives many independent
+//     streams of numbers, each with a name such as "crowd". Each kind of choice takes its numbers
+//     from a stream of its own, so adding a draw to one stream does not change the other choices.
+//     But if a stream is renamed, or its draws are reordered, the same seed gives a different run.
 package scenario

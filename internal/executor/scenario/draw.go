@@ -19,7 +19,7 @@ import (
 //
 //   - the features, which are the options of the subject that the run turns on;
 //   - the numbers of clients and locks, and the clients' lease settings;
-//   - whether the clients use shared mode and the lock's data;
+//   - whether the clients use shared mode, and whether they store data in the lock's record;
 //   - the variant and the prologue;
 //   - a plan with faults of the kinds in s.Kinds.
 //
@@ -42,8 +42,9 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 
 	// Some seeds add clients and locks.
 	s = s.withCrowd(subject)
-	// Some seeds give the clients different lease settings. Drop those settings if the subject rejects
-	// them, or if a shorter ttl would break one of its promises (see promisesFixedLease).
+	// Some seeds give each client its own lease settings, with a ttl that may be shorter than s.TTL.
+	// Drop those settings if the subject rejects them. Also drop them if the subject promises the
+	// same length of lease whatever the ttl, because a shorter ttl could not keep that promise.
 	s.Leases = s.drawLeases(seed)
 	if s.Leases != nil && (s.validateSettings(subject) != nil || s.promisesFixedLease(subject)) {
 		s.Leases = nil
@@ -68,10 +69,11 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		ClockRatePPM:     ratePPM,
 	}
-	// On a real backend, faults normally begin at planned times, because the executor may be unable to
-	// see single requests. The exception is a run in which s.Kinds has a fault that acts on one
-	// message, such as a lost reply. Such a run must see requests anyway, so its other faults, such as
-	// a crash, may begin at a request too.
+	// A fault begins either at a planned time or at a certain request. The latter needs a proxy that
+	// can tell requests apart, which a real backend may not have. So a live run normally uses only
+	// planned times. But if s.Kinds has a fault that acts on one message, such as a lost reply, the
+	// run needs such a proxy anyway. Its other faults, such as a crash, may then begin at a request
+	// too.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
 		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
 	if len(s.Kinds) == 0 {
@@ -118,13 +120,16 @@ func (s Scenario) WithVariant(subject subjects.Subject) Scenario {
 	return s
 }
 
-// A scan is a request that reads many keys, such as the queue of a lock's waiters. The simulated
-// store may read those keys at different moments, so a scan can miss a waiter that joins meanwhile.
-// Variant.ScanSpread limits how far apart the moments are. Unless it is zero, it is the ttl divided
-// by scanSpreadDivisor.
+// scanSpreadDivisor gives Variant.ScanSpread, which is either zero or the ttl divided by this
+// number.
 //
-// That limit is far more than a usual round trip. But no key is read before the request was sent, so
-// only a client whose requests are slow comes near the limit.
+// A scan is a request that reads many keys, such as one key for each waiter of a lock. The
+// simulated store may read those keys at different moments, so a scan can miss a waiter that joins
+// meanwhile. ScanSpread limits how far apart the moments are.
+//
+// A quarter of the ttl is far more than a usual round trip. That is harmless, because the store
+// also reads no key earlier than the scan was sent. If a scan takes 2ms to reach the store, its
+// reads are at most 2ms apart. Only a delayed scan can use the whole of ScanSpread.
 const scanSpreadDivisor = 4
 
 // drawVariant draws the Variant for the scenario's seed. Each field is drawn from its own stream,
@@ -166,8 +171,8 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 // A run gets no prologue if it is simulated, has only one client, or asks for short holds.
 func (s Scenario) withPrologue() Scenario {
 	s.Prologue = nil
-	// A HoldMax below the default means that the user wants short holds. The prologue has a long
-	// hold, so leave it out.
+	// A HoldMax below the default means that the user wants short holds. In the prologue, c0 holds
+	// the lock for several ttls, so such a run gets no prologue.
 	if s.Backend == BackendSim || s.Clients < 2 || s.Workload.HoldMax < liveHoldMax(s.TTL) {
 		return s
 	}
@@ -216,8 +221,9 @@ func delayed(plan fault.Plan, d time.Duration) fault.Plan {
 	return plan
 }
 
-// DelayPrologue returns a copy of s in which the prologue's long hold and all faults of the plan
-// start later by d. s.Prologue must not be nil.
+// DelayPrologue returns a copy of s in which Prologue.HoldAt, and the start of every fault in the
+// plan, are later by d. It is for a run whose prologue has fallen behind its schedule. s.Prologue
+// must not be nil.
 func (s Scenario) DelayPrologue(d time.Duration) Scenario {
 	o := *s.Prologue
 	o.HoldAt += Duration(d)

@@ -45,17 +45,19 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
-	// Some faults need an ability, such as a clock that can be changed. This map says which abilities
-	// the run lacks, so true means that the ability is missing. The method Check returns an error if
-	// the fault needs a missing ability.
+	// Some faults need something that not every run has, such as a clock that can be changed. In the
+	// map below, true means that this run lacks the thing that the key names. The map's method Check
+	// returns an error if the fault needs such a thing.
 	err := live.Lacks{
-		// A subject that runs in this process and makes its own connections reads the real clock,
-		// which no fault can change.
+		// A Go library that runs in Lockproof's own process and connects to the server by itself
+		// (subject.RealServer) reads the real clock, which no fault can change.
 		live.OwnClock: inProcess && subject.RealServer,
-		// Some faults act on the server's network protocol. If the lock uses a lock.Store, only the
-		// Store speaks that protocol, so these faults would not test the lock.
+		// Some faults answer a request with an error of the server's network protocol, to test how the
+		// lock handles that error. A lock that is built on a lock.Store never sees the protocol,
+		// because the Store handles it. So these faults would test only the Store.
 		live.WireProtocol: inProcess && !subject.RealServer,
-		// Only a child process can be paused, and not on every operating system.
+		// A pause stops a whole process. So the client must have a process of its own, and the
+		// operating system must be able to stop that process (live.CanStop).
 		live.OwnProcess: inProcess || !live.CanStop,
 		// The faults that send a signal apply only to applications, and an application never has a
 		// random run.
@@ -68,8 +70,8 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 }
 
 // ProgramFaultError returns nil if faults of kind k can affect the program p, and otherwise an
-// error that gives the reason. Only clock faults are restricted: in general, they need a program
-// that declares protocol.CanSetClock.
+// error that gives the reason. Only clock faults are restricted. In general, they need an adapter
+// that changes the program's clock on request, and declares so with protocol.CanSetClock.
 func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
 	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
@@ -78,8 +80,9 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 		// An offset or a jump changes only the wall clock, and the program can set that clock.
 		return nil
 	case wall && p.WallClockErr != nil:
-		// The program cannot set its wall clock, but libfaketime may be able to offset that clock from
-		// outside. WallClockErr returns nil if that works, and otherwise the reason why not.
+		// The program cannot set its wall clock. But Lockproof may be able to offset that clock from
+		// outside, by loading the C library libfaketime into the program. The function p.WallClockErr
+		// returns nil if that works, and otherwise the reason why not.
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

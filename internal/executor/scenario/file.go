@@ -15,8 +15,8 @@ func (s Scenario) Encode() ([]byte, error) {
 }
 
 // Decode parses a scenario file, and checks the result with [Scenario.Validate]. An unknown field
-// is an error. If the file states no kind, Decode derives the kind from the fields Probe and
-// Application.
+// is an error. Older files have no field "kind". For those, Decode works out Scenario.Kind from the
+// fields Probe and Application.
 func Decode(b []byte) (Scenario, error) {
 	// Read the schema by itself first, so that a file of another version is reported as such, and
 	// not as having an unknown field.

@@ -31,7 +31,8 @@ func (s Scenario) Settings(client int) subject.Settings {
 // drawLeases returns different lease settings for each client, or nil if all clients keep the
 // scenario's settings. Workload.Spread is the chance of different settings, in thousandths.
 //
-// Each setting is normally drawn between half of the scenario's value and that value.
+// Each setting is drawn between half of an upper limit and that limit. The limit is the scenario's
+// value for the setting, or less if the client's own ttl requires that.
 func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	r := sim.NewRandom(seed)
 	if s.Workload.Spread == 0 || r.Choose("spread", 1000) >= s.Workload.Spread {
@@ -55,10 +56,14 @@ func (s Scenario) drawLeases(seed uint64) []LeaseSettings {
 	return leases
 }
 
-// promisesFixedLease reports whether the subject's promise ShortestLease or ShortestHold stays the
-// same when the ttl shrinks. For example, an adapter may promise "a lease lasts 10s" because the
-// scenario's ttl is 10s. A client with a shorter ttl would break that promise even if the lock is
-// correct.
+// promisesFixedLease reports whether the subject promises a length of lease that does not shrink
+// with the ttl. ("Fixed" refers to that length, and not to a lease without renewal.) Two promises
+// state such a length: ShortestLease is how long the store keeps others out, and ShortestHold is
+// how long the holder trusts its lease.
+//
+// For example, an adapter promises "a lease lasts at least 10s", because its author expects a ttl
+// of 10s. If c1 is given a ttl of 6s, its lease ends after 6s. That breaks the promise, although
+// the lock is correct.
 //
 // s.Leases must not be empty.
 func (s Scenario) promisesFixedLease(subject subjects.Subject) bool {
@@ -92,8 +97,9 @@ func (s Scenario) Promises(subject subjects.Subject) history.Promises {
 }
 
 // commonPromises returns the promises that both of its arguments make, by taking the weaker value
-// of each field. A guarantee remains only if both arguments have it. An exception that weakens a
-// guarantee, such as FencedOnly, remains if either argument has it.
+// of each field. Most boolean fields are guarantees, which remain only if both arguments have them.
+// A few are exceptions to a guarantee, which remain if either argument has them. For example,
+// FencedOnly allows a holder to learn late that it has lost the lock.
 func commonPromises(a, b history.Promises) history.Promises {
 	a.Holders = max(a.Holders, b.Holders)
 	a.ShortestLease = min(a.ShortestLease, b.ShortestLease)
@@ -130,8 +136,8 @@ func commonPromises(a, b history.Promises) history.Promises {
 	a.RevivesWriters = a.RevivesWriters || b.RevivesWriters
 	a.HandOffRoundTrips = max(a.HandOffRoundTrips, b.HandOffRoundTrips)
 	a.DeadWaiters = max(a.DeadWaiters, b.DeadWaiters)
-	// HandOffRoundTrips and DeadWaiters extend the limit HandOff, so they are dropped together with
-	// that limit.
+	// HandOff limits how long a hand-off may take, and HandOffRoundTrips and DeadWaiters each add
+	// time to that limit. If HandOff is 0, there is no limit to add to, so clear them too.
 	if a.HandOff == 0 {
 		a.HandOffRoundTrips = 0
 		a.DeadWaiters = 0
@@ -148,8 +154,9 @@ func commonFairness(a, b history.Fairness) history.Fairness {
 		StrictOrder: a.StrictOrder && b.StrictOrder,
 		Reserves:    a.Reserves || b.Reserves,
 	}
-	// WaitRoundTrips is how many round trips a waiter may need to join the queue. It only says from
-	// when FairAfter and WaitGrants apply to the waiter, so drop it if neither of them remains.
+	// FairAfter and WaitGrants limit how a waiter may be overtaken. They apply only once the waiter
+	// has joined the queue, which may take WaitRoundTrips round trips. If neither of the two promises
+	// remains, WaitRoundTrips has no meaning, so leave it 0.
 	if common.FairAfter > 0 || common.WaitGrants > 0 {
 		common.WaitRoundTrips = max(a.WaitRoundTrips, b.WaitRoundTrips)
 	}

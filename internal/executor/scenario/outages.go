@@ -15,8 +15,11 @@ import (
 )
 
 // outageSeeds says how rare a plan of outages is: one seed in this many gets such a plan instead of
-// random faults. Random faults rarely test the promise MaxOutage, because most of them last longer
-// than the promised time, or overlap with other faults.
+// random faults.
+//
+// Such plans are needed because random faults rarely test the promise MaxOutage. Most random faults
+// last longer than the promised time, or overlap with other faults, and then even a correct lock
+// may lose its lease.
 const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
@@ -39,7 +42,8 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 		// The messages of c0 are held back, and delivered when the outage ends.
 		{Effect: fault.Hold},
 	}, func(f fault.Fault) bool { return !slices.Contains(s.Kinds, f.Effect) })
-	// Keep the outages more than one ttl apart, so that the holder can recover between them.
+	// Each gap between two outages is drawn between 1.125 and 1.5 ttls. That gives the holder time to
+	// renew its lease before the next outage.
 	gap := s.TTL.D() * 3 / 2
 	for at := nearly(r, "outages", gap); len(kinds) > 0 && at+p.MaxOutage <= s.Duration.D(); at += nearly(r, "outages", gap) {
 		f := kinds[r.Choose("outages", uint64(len(kinds)))]
@@ -57,9 +61,10 @@ func nearly(r faultplan.Chooser, stream string, d time.Duration) time.Duration {
 	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }
 
-// drawHeldMessages returns the plan for a fleet: every four ttls, the network holds back the
-// messages of all clients at once. Every holder must survive that. The plan is nil if s.Kinds does
-// not include fault.Hold.
+// drawHeldMessages returns the plan for a fleet, which is a run in which many clients each hold a
+// lock of their own. Every four ttls, the network holds back the messages of all clients, and later
+// delivers them together. Every holder must keep its lease. The plan is nil if s.Kinds does not
+// include fault.Hold.
 func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	if !slices.Contains(s.Kinds, fault.Hold) {
 		return nil
@@ -68,8 +73,8 @@ func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
 	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
 		// When the fault ends, the store gets a request from every client at once, and needs
-		// s.Backlog() to serve them all. That wait prolongs the outage, so subtract it. The whole
-		// outage then takes at most 90% of p.MaxOutage.
+		// s.Backlog() to serve them all. For the client that is served last, the outage thus lasts for
+		// the length of the fault plus s.Backlog(). Keep that sum within 90% of p.MaxOutage.
 		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
 		for client := range s.Clients {
 			plan = append(plan, fault.Fault{

@@ -5,42 +5,45 @@ import (
 )
 
 // A Prologue is a fixed series of calls that precedes the random turns and the random faults. A run
-// on a real server is too short to leave the basic cases to chance, so the prologue brings each
-// case about:
+// on a real server is short, so random turns alone might miss even the most basic situations. The
+// prologue therefore brings them about, in this order:
 //
 //   - The lock is handed from c0 to c1, and back to c0.
 //   - c0 holds the lock for several ttls while c1 waits. This is the long hold.
 //   - A fault cuts c0 off from the store, for long enough that c1 can take over.
 //   - c0 releases its lease too late, when another client holds the lock.
 //
-// In the diagram, time runs to the right, = means that a client holds the lock, and - means that it
-// waits:
+// In the diagram, time runs to the right. A line of "=" means that a client believes that it holds
+// the lock, and a line of "-" means that it waits. A "|" marks the start or end of either. The
+// "others" are c2, c3 and so on.
 //
 //	                    HoldAt                     HoldAt+HoldFor
 //	c0      |=|    |----|=============[ cut off ]==|    release
 //	c1          |=====|  |---------------------|====
 //	others               random workload ...          |=========|
 type Prologue struct {
-	// HoldAt is the true time at which c0 is expected to begin the long hold. If the hold begins
-	// later, for example because the clients' processes are slow to start, all faults are delayed
-	// by the same amount. The scenario in the run's result then has the delayed times.
+	// HoldAt is the true time at which c0 is expected to begin the long hold. The hold may begin
+	// later, for example because the clients' processes are slow to start. The run then postpones
+	// every fault of its plan by the same amount, and its result has a scenario with the new times.
 	HoldAt Duration `json:"hold_at"`
 	// HoldFor is the length of the long hold, including the time for which c0 is cut off. c0 stops
 	// using the lock earlier if its lease ends. The fault that cuts c0 off is in Scenario.Plan.
 	HoldFor Duration `json:"hold_for"`
 	// ReleaseFor is the length of a time without faults after the long hold. If the lease of c0 has
-	// ended, c0 releases it during this time, while another client holds the lock. If ReleaseFor is
+	// ended, c0 waits for up to this long until another client has the lock, and only then releases.
+	// That tests that a late release does not free the lock of the next holder. If ReleaseFor is
 	// zero, c0 releases as soon as its lease ends.
 	ReleaseFor Duration `json:"release_for,omitzero"`
 }
 
 const (
 	// prologueLeases is the length, in ttls, of each half of the long hold. The first half has no
-	// faults, and in the second half c0 is cut off.
+	// faults, and in the second half c0 is cut off. There is no second half if none of the run's
+	// kinds of faults can cut c0 off.
 	//
-	// The second half needs three ttls. In the first ttl, the lease expires. In the second, a waiter
-	// that polls only once per ttl takes over. The third shows whether c0 still believes that it
-	// holds the lock.
+	// The second half needs three ttls. After one ttl, the lease has expired. After two, c1 has taken
+	// the lock over, even if it polls only once per ttl. During the last ttl, a faulty c0 that still
+	// believes in its lease holds the lock together with c1.
 	prologueLeases = 3
 	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
 	// client time to get the lock.

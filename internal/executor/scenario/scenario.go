@@ -31,8 +31,9 @@ type Duration = history.Duration
 type Scenario struct {
 	// Schema identifies the format of the file. It must equal the constant Schema.
 	Schema string `json:"schema"`
-	// Kind says which workload plays the run, and is copied to the header of the run's history. The
-	// default is history.KindRandom. For a probe, package workload/registry sets Kind.
+	// Kind says what sort of run this is, such as a random run or a probe of a library, and so which
+	// code plays it. Kind is copied to the header of the run's history. The default is
+	// history.KindRandom. For a probe, package workload/registry sets Kind.
 	Kind history.Kind `json:"kind,omitzero"`
 	// Subject is the name of the lock under test.
 	Subject string `json:"subject"`
@@ -68,10 +69,10 @@ type Scenario struct {
 	// Leases, if not empty, gives each client its own values for TTL, RenewEvery, PollEvery and
 	// RequestTimeout. The Scenario's fields with those names are then only upper bounds.
 	Leases []LeaseSettings `json:"leases,omitempty"`
-	// Readers makes half of the acquires ask for shared mode. A holder in shared mode reads the
-	// protected resource, but does not write it.
+	// Readers makes half of the acquires ask for shared mode. Holders normally read and write a
+	// resource that the lock protects, but a holder in shared mode only reads it.
 	Readers bool `json:"readers,omitempty"`
-	// Data makes holders read and write the data that is stored with the lock.
+	// Data makes holders read and write data in the lock's record, if the lock can store data there.
 	Data bool `json:"data,omitempty"`
 	// Features names the optional features that the subject uses in this run; see
 	// subjects.Subject.DrawFeatures.
@@ -90,8 +91,8 @@ type Scenario struct {
 	// Workload describes what the clients do in a random run.
 	Workload Workload `json:"workload"`
 
-	// World selects how the simulated store and network behave. If it is nil, WithVariant draws it
-	// from the seed. It must be nil for a real backend.
+	// World is the run's variant, which selects how the simulated store and network behave. If it is
+	// nil, WithVariant draws it from the seed. It must be nil for a real backend.
 	World *Variant `json:"world,omitempty"`
 	// Probe is the probe that the run plays, or nil in a random run. If Probe is set, Kind must be
 	// a kind of probe, and Workload, Prologue and Plan are not used.
@@ -144,7 +145,8 @@ func (s Scenario) WithDefaults() Scenario {
 	s.RenewEvery = Duration(lease.RenewEvery)
 	s.MaxClockDriftPPM = lease.MaxClockDriftPPM
 	s.PollEvery = Duration(lease.PollEvery)
-	// The timeout is short enough for a failed renewal to be repeated before the lease ends.
+	// The default timeout is a small part of the ttl. So if a renewal gets no reply, the holder has
+	// time to send another before the lease ends.
 	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6)
 	s.Duration = cmp.Or(s.Duration, Duration(defaultDuration))
 	if s.Workload == (Workload{}) {
@@ -163,12 +165,13 @@ func (s Scenario) WithDefaults() Scenario {
 			s.Workload.Die = 50
 		}
 		if !Simulated(s.Backend) {
-			// A run in real time is too slow to be repeated for many seeds. Shorter holds and more
-			// crashes fit more hand-offs and takeovers into each run.
+			// A run in real time is slow, so a user can afford only a few of them. Make each run count:
+			// shorter holds give it more hand-offs, and more crashes give it more takeovers.
 			s.Workload.HoldMax = liveHoldMax(s.TTL)
 			s.Workload.Die *= 3
-			// The user may run only one seed. So let every run include readers and calls on the lock's
-			// data, and give every client exactly the ttl that was asked for.
+			// In the simulator, only some seeds use shared mode or the data in the lock's record, and
+			// some give the clients shorter ttls. A live test may have just one seed. So let every live
+			// run use shared mode and the data, and keep the ttl that the user asked for.
 			s.Workload.Shared = 1000
 			s.Workload.Data = 1000
 			s.Workload.Spread = 0
@@ -244,8 +247,8 @@ func (s Scenario) StartsCommand() bool {
 	return s.hasSubject(CommandPrefix) || s.Application != nil
 }
 
-// LibraryPrefix begins the name of a third-party Go library that is linked into Lockproof's own
-// executables as a subject.
+// LibraryPrefix begins the name of a subject that is a third-party Go library. Such a library is
+// linked into Lockproof's own executables.
 const LibraryPrefix = "lib:"
 
 // ImpliesProcesses reports whether the subject is of a kind whose clients always run in child
@@ -254,9 +257,9 @@ func (s Scenario) ImpliesProcesses() bool {
 	return s.StartsCommand() || s.hasSubject(LibraryPrefix)
 }
 
-// HasteAt returns the true time at which clients with a behavior such as [Impatient] begin to take
-// very short turns. They begin only two ttls before the faults end, because a whole run of such
-// turns would take too long to simulate.
+// HasteAt returns the true time at which clients with a behavior such as [Impatient] switch from
+// ordinary turns to very short ones. That is only two ttls before the end of the safety phase,
+// because a whole run of very short turns would take too long to simulate.
 func (s Scenario) HasteAt() time.Duration { return s.HealAt() - 2*s.TTL.D() }
 
 // Size is the number of clients and the number of locks in a run.

@@ -63,8 +63,8 @@ func (s Scenario) Validate() error {
 	return faultplan.Validate(s.Plan, faultplan.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
-// validateTimes checks the lengths of the phases, and the default lease settings such as s.TTL.
-// validateLeases checks the settings of individual clients.
+// validateTimes checks the lengths of the phases, and the scenario's own lease settings, such as
+// s.TTL. It does not look at the per-client settings in s.Leases; validateLeases does that.
 func (s Scenario) validateTimes() error {
 	ttl := s.TTL.D()
 	switch {
@@ -139,8 +139,9 @@ func (s Scenario) ValidateFor(subject subjects.Subject) error {
 
 // validateProbe checks s.Probe, and that the rest of the scenario suits s.Kind.
 func (s Scenario) validateProbe() error {
-	// A built-in kind must match the subject: a library cannot be probed with KindLeader, for
-	// example. Other kinds are not compared with the subject.
+	// Each of the three built-in kinds of probes is for one sort of subject, so s.Kind must match the
+	// subject. For example, KindLeader is for applications, and cannot probe a library. Nothing is
+	// known here about the subjects of any other kind.
 	builtIn := []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks}
 	switch {
 	case !s.Kind.IsProbe() && s.Probe != nil:
@@ -154,8 +155,8 @@ func (s Scenario) validateProbe() error {
 	case slices.Contains(builtIn, s.Kind) && s.Kind != s.impliedProbeKind():
 		return fmt.Errorf("kind %q contradicts the subject, whose probes are of kind %q", s.Kind, s.impliedProbeKind())
 	case s.Application != nil:
-		// The probe's script is not checked here, because the scripts for applications are defined
-		// in internal/workload.
+		// Do not check the name of the probe's script. The scripts for applications are defined under
+		// internal/workload, so this package does not know their names.
 		return errors.Join(s.Application.Validate(), s.Probe.Profile.Validate())
 	case s.Clients < script.Roles || s.Locks != 2:
 		return fmt.Errorf("probe: needs at least %d clients, and 2 locks", script.Roles)

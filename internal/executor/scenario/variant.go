@@ -4,9 +4,10 @@ import (
 	"time"
 )
 
-// A Variant selects how the simulated store, network and scheduler behave. Its fields are ways in
-// which real stores differ from each other. Every variant behaves as documented for lock.Store,
-// lock.Watcher and lock.Scanner, so a correct lock must work with all of them.
+// A Variant selects how the simulator behaves in one run: its store, its network, and its scheduler
+// of goroutines. Most fields are ways in which real stores differ from each other. Every variant
+// behaves as documented for lock.Store, lock.Watcher and lock.Scanner, so a correct lock must work
+// with all variants.
 type Variant struct {
 	// Watch makes the store a lock.Watcher, so that a client can wait for a record to change
 	// instead of polling it.
@@ -14,27 +15,30 @@ type Variant struct {
 	// ConflictReturnsCurrent makes a failed compare-and-swap return the current record with its
 	// error, which saves the client a read.
 	ConflictReturnsCurrent bool `json:"conflict_returns_current"`
-	// RevisionsPerKey makes the store count revisions separately for each key, so that the same
-	// revision can occur under many keys.
+	// RevisionsPerKey makes the store count revisions separately for each key. A revision is the
+	// number that identifies one version of a record. With this setting, records under different keys
+	// can have the same revision.
 	RevisionsPerKey bool `json:"revisions_per_key"`
-	// Retry is the time after which the store's simulated SDK resends a request that got no reply.
-	// If the first copy of a write was applied, the second copy then fails with a conflict. Zero
-	// disables retries.
+	// Retry imitates a store's client library that resends requests by itself. It is the time after
+	// which a request that got no reply is sent again. Zero disables retries.
+	//
+	// For example, the store applies a compare-and-swap of c0, but the reply is lost. The second copy
+	// finds the record changed, and fails. So c0 is told of a conflict although its write succeeded.
 	Retry Duration `json:"sdk_retry"`
-	// WatchLag is the longest time by which a watch may report a change late. The record that a
-	// watch returns may be out of date by up to the same time. If WatchLag is zero, a watch returns
-	// the current record at once.
+	// WatchLag applies to a watch, which is a client's wait for a record to change (see Watch). A
+	// watch may report a change up to WatchLag late, and the record that it returns may be out of
+	// date by as much. If WatchLag is zero, a watch reports each change at once.
 	WatchLag Duration `json:"watch_lag"`
-	// ScanSpread lets one scan read its keys at different moments, which are at most this far
-	// apart. If ScanSpread is zero, a scan reads all keys at the same moment.
+	// ScanSpread applies to a scan, which is a request that reads many keys. The store may read the
+	// keys at different moments, which are at most ScanSpread apart. If ScanSpread is zero, it reads
+	// all keys at the same moment.
 	ScanSpread Duration `json:"scan_spread,omitzero"`
-	// PreemptEvery makes the scheduler sometimes suspend a goroutine briefly, just after the
-	// goroutine has read the clock. On average that happens once in PreemptEvery reads. The time
-	// that the goroutine has read is then out of date when the goroutine uses it. Zero disables
-	// preemption.
+	// PreemptEvery makes the simulator sometimes suspend a goroutine briefly, just after the
+	// goroutine has read the clock. That tests code that acts on a reading which is no longer
+	// current. On average, one in PreemptEvery readings is affected. Zero disables preemption.
 	PreemptEvery int `json:"preempt_every"`
 	// Clients[i] describes client i. The slice may be shorter than the number of clients. A client
-	// without an entry has no added distance from the store, and no Behavior.
+	// without an entry has no time added to its round trips, and no Behavior.
 	Clients []Client `json:"clients,omitempty"`
 	// Handshake is the number of round trips that it takes to open a connection.
 	Handshake int `json:"handshake,omitempty"`

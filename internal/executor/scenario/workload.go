@@ -9,9 +9,11 @@ import (
 )
 
 // A Workload describes what the clients of a random run do. Each client takes one turn after
-// another. In a turn, the client sleeps ("thinks"), acquires a lock, holds it and releases it.
-// While it holds the lock, it repeatedly accesses the resource that the lock protects. A client's
-// Behavior may override these settings.
+// another. In a turn, the client sleeps ("thinks"), acquires a lock, holds it and releases it. A
+// client's Behavior may override these settings.
+//
+// Each lock protects a resource that Lockproof provides. A holder accesses that resource
+// repeatedly. In one access, it reads the resource and, unless it is in shared mode, writes it.
 //
 // All fields of type uint64 are probabilities per mille: 0 means never, and 1000 means always. A
 // probability has no effect if the lock lacks the promise or the method that it needs. For example,
@@ -37,23 +39,25 @@ type Workload struct {
 	// Die is the probability that a holder crashes at a random moment of its hold, and later
 	// restarts.
 	Die uint64 `json:"die_permille"`
-	// Ask is the probability that a holder asks whether its lease is still valid before it accesses
-	// the resource.
+	// Ask is the probability that a holder asks the lock whether its lease is still valid, before a
+	// read or a write of the resource.
 	Ask uint64 `json:"ask_permille,omitempty"`
-	// Renew is the probability that a holder renews its lease manually after an access.
+	// Renew is the probability that, after an access to the resource, a holder renews its lease with
+	// an explicit call.
 	Renew uint64 `json:"renew_permille,omitempty"`
-	// Another is the probability that a holder acquires a second lock after an access.
+	// Another is the probability that, after an access to the resource, a holder acquires a second
+	// lock.
 	Another uint64 `json:"another_permille,omitempty"`
 	// Do is the probability that a turn passes a function to the lock's Do method (subject.Doer),
 	// instead of acquiring and releasing the lock itself.
 	Do uint64 `json:"do_permille,omitempty"`
 	// Inspect is the probability that a turn begins by looking up who holds the lock.
 	Inspect uint64 `json:"inspect_permille,omitempty"`
-	// Close is the probability that, instead of taking a turn, a client closes its Locker and opens
-	// a new one.
+	// Close is the probability that, instead of taking a turn, a client closes its Locker and opens a
+	// new one. A Locker is the client's instance of the lock library.
 	Close uint64 `json:"close_permille,omitempty"`
 	// Parallel is the probability that a client takes turns from two or three goroutines that share
-	// one Locker. The choice is made again each time that the client starts.
+	// one Locker. The choice is made when the client starts, and again at each restart.
 	Parallel uint64 `json:"parallel_permille,omitempty"`
 	// Spread is the probability that the clients of a run have different lease settings
 	// (Scenario.Leases).
@@ -73,8 +77,8 @@ type Workload struct {
 	// Downgrade is the probability that an exclusive holder converts its lease to shared mode
 	// before it releases the lock.
 	Downgrade uint64 `json:"downgrade_permille,omitempty"`
-	// EffectEvery is the approximate interval at which a holder reads and writes the protected
-	// resource.
+	// EffectEvery is the approximate interval between a holder's accesses to the resource. (The name
+	// has nothing to do with the effect of a fault.)
 	EffectEvery Duration `json:"effect_every"`
 }
 
@@ -106,9 +110,10 @@ type WorkloadSetting struct {
 	// SelfTest marks a setting that is meant for testing the reference lock. The help for users
 	// does not list such a setting.
 	SelfTest bool
-	// duration returns a pointer to the field if the field is a duration. Otherwise it is nil.
+	// The field "duration" is nil unless the setting is a duration. It returns a pointer to the
+	// setting's field in a Workload.
 	duration func(*Workload) *Duration
-	// chance returns a pointer to the field if the field is a probability. Otherwise it is nil.
+	// The field "chance" is like the field "duration", for a setting that is a probability.
 	chance func(*Workload) *uint64
 }
 

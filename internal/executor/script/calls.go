@@ -30,13 +30,14 @@ type Abilities struct {
 	Permanent bool
 }
 
-// A Holder is a thread that makes the calls of a sequence, whether or not it holds the lock at the
-// moment. A Holder begins no new acquire of the first lock while it waits for that lock or has a
-// lease of it. The only exception is a reentry, which gives an inner lease.
+// Holder identifies a thread that makes calls in a sequence, whether or not the thread holds the
+// lock at the moment. Each holder has at most one acquire of the lock under test at a time, be it
+// waiting or granted. The only exception is a reentry, which gives the holder a second, inner
+// lease.
 type Holder uint8
 
-// The holders. Some calls, such as a renewal or a downgrade, are made only by A, because A belongs
-// to the client under test.
+// The holders. To keep the number of sequences small, some calls, such as a renewal or a downgrade,
+// are made only by holder A, which belongs to the client under test.
 const (
 	// A is the victim's main thread.
 	A Holder = iota
@@ -44,7 +45,8 @@ const (
 	A2
 	// B is the contender.
 	B
-	// C is the observer. In a sequence it acquires the lock only by waiting for it, behind A and B.
+	// C is the observer. In a sequence it only ever waits for the lock, as a third party when holders
+	// A and B each have the lock or wait for it.
 	C
 	// Holders is the number of holders.
 	Holders
@@ -55,7 +57,8 @@ func (h Holder) String() string { return [...]string{"A", "A2", "B", "C"}[h] }
 // Role returns the index of the client that h belongs to: Victim, Contender or Observer.
 func (h Holder) Role() int { return [...]int{Victim, Victim, Contender, Observer}[h] }
 
-// A LeaseState is how far a holder has got with its acquire.
+// A LeaseState says whether a holder is idle, waits for the lock, or has a lease, and in what
+// condition that lease is.
 type LeaseState uint8
 
 // The states. Their order matters: in LeaseHolding and all later states, the holder has a lease to
@@ -81,17 +84,18 @@ type Lease struct {
 	// inner is the verb by which the holder got an inner lease, VerbReenter or VerbReadInWrite. It
 	// is empty if there is no inner lease.
 	inner string
-	// extended is set once the lease has been renewed manually. A sequence renews a lease only
-	// once.
+	// The field "extended" is set once the lease has been renewed manually. It keeps a sequence from
+	// renewing the same lease twice.
 	extended bool
 }
 
 // A model is the state of a correct lock during a sequence. It says which calls are legal next, and
 // is never used to judge a real lock.
 //
-// A real lock may serve its waiters in a different order than the model does. The sequence can
-// still be played. The model lets a holder begin an acquire only if that holder is idle, and the
-// order of the waiters does not change who is idle.
+// A real lock may serve its waiters in a different order than the model does, but the sequence can
+// still be played. For example, B and C wait, and A releases. The model grants the lock to B, so
+// "B.release" may come next. If the real lock has chosen C instead, that call cancels the wait of
+// B. Either way B is idle afterwards, and may begin another acquire.
 //
 // The model also forbids some calls that a correct lock would allow, only to keep the number of
 // sequences small.
@@ -102,18 +106,19 @@ type model struct {
 	// "other" is set while A holds a second lock. Using two locks reveals a library that mixes up
 	// their state.
 	other bool
-	// "busy" is set after VerbBusy. The next call of the sequence is then made while the victim has
-	// another call in flight.
+	// The field "busy" is set between VerbBusy and the next call of the sequence. The victim makes
+	// that call while it is still waiting for a reply about an unrelated lock.
 	busy bool
-	// orphan is set from a crash until the next grant, because the crashed client's lease may still
-	// be in the store.
+	// The field "orphan" is set from a crash until the next grant. In that time the crashed client's
+	// lease may still be in the store, although the model has dropped it.
 	orphan bool
 	// passed is set after VerbPass. A sequence lets time pass only once.
 	passed bool
 	// ended is set after VerbClose or VerbCrash. A sequence closes or crashes at most one client.
 	ended bool
-	// "recovering" is set in a continuation, the calls that follow a fault. The fault may have left
-	// the lock taken, so a blocking acquire might hang. The holders use VerbTry instead.
+	// The field "recovering" is set in a continuation, which is the calls that follow a fault. The
+	// fault may have left the lock taken in a way that the model does not know of, so a blocking
+	// acquire might hang. A continuation therefore has no VerbAcquire or VerbWait, only VerbTry.
 	recovering bool
 }
 
@@ -146,9 +151,11 @@ func (m *model) mayAsk(h Holder, shared bool) bool {
 	busy := func(h Holder) bool { return m.leases[h].State != LeaseIdle }
 	// needed[h] says whether an acquire by the holder h is worth generating.
 	needed := [Holders]bool{
-		// A and A2 compete only if the lock excludes the threads of a client from each other.
+		// Unless the lock excludes the threads of a client from each other (m.Threads), the two threads
+		// of the victim never use it at the same time.
 		A: m.Threads || !busy(A2),
-		// While A is idle, an acquire by A2 would only duplicate one by A.
+		// The victim's two threads are alike. While thread A is idle, it can make the acquire itself,
+		// and the same acquire by A2 would test nothing new.
 		A2: m.Threads && busy(A),
 		// In a continuation, B begins no acquire once a client has crashed or been closed.
 		B: !m.recovering || !m.ended,
@@ -168,9 +175,10 @@ func (m *model) conflicts(shared bool) bool {
 // acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
-// "has" reports whether h is the holder A, and A has a lease that it has not tried to release. A
-// lease that has ended (LeaseStale) counts too, because a holder that is unaware of the loss goes
-// on making calls.
+// The method "has" reports whether h is holder A and owns a lease that it has not tried to release.
+// It is false for all other holders, so a verb that depends on it is made only by A. A lease that
+// has ended (LeaseStale) counts too, because a holder that is unaware of the loss goes on making
+// calls.
 func (m *model) has(h Holder) bool {
 	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
@@ -208,7 +216,9 @@ type verb struct {
 	name string
 	// text describes the call in a report, such as "acquires shared".
 	text string
-	// kind is the kind of call. It is empty for a verb that makes no call on the first lock.
+	// The field "kind" groups the verb with similar ones. For example, a try, a wait and the
+	// cancellation of a wait are all of kind Acquiring. The field is empty for a crash, and for a
+	// verb that acts on another lock than the one under test.
 	kind CallKind
 	// legal reports whether the holder h may make the call in the state m.
 	legal func(m *model, h Holder) bool
@@ -239,14 +249,16 @@ const (
 	VerbLeave = "leave"
 	// VerbDowngrade turns an exclusive lease into a shared one.
 	VerbDowngrade = "downgrade"
-	// VerbPass lets about one and a half ttls pass. A fixed lease expires in that time. Any other
-	// lease that can expire has to be renewed.
+	// VerbPass lets about one and a half ttls pass. A fixed lease expires in that time. A lease that
+	// the library renews in the background must survive it.
 	VerbPass = "pass"
 	// VerbAcquireOther acquires a second lock.
 	VerbAcquireOther = "acquire-other"
 	// VerbReleaseOther releases the second lock.
 	VerbReleaseOther = "release-other"
-	// VerbBusy keeps another call of the victim in flight during the next call of the sequence.
+	// VerbBusy makes the victim try an unrelated lock, and delays the request of that try. The next
+	// call of the sequence is made during the delay. That tests a library with a pool of connections,
+	// which has to use a second connection for that call.
 	VerbBusy = "busy"
 	// VerbClose closes the client while it has a lease.
 	VerbClose = "close"
@@ -257,8 +269,9 @@ const (
 	sharedSuffix = "-shared"
 )
 
-// verbs returns all verbs, in the order in which sequences are generated. The order breaks ties: if
-// two equally simple scripts show the same bug, a report shows the one whose verbs come first here.
+// The function "verbs" returns all verbs, in the order in which sequences are generated. The order
+// affects reports: if two equally simple scripts find the same bug, the report shows the script
+// that was generated first.
 func verbs() []verb {
 	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
 }
@@ -290,8 +303,8 @@ func acquires(shared bool) []verb {
 	}, {
 		VerbTry + suffix, "tries" + mode, Acquiring,
 		func(m *model, h Holder) bool {
-			// The contender does not try a held lock, because the observer already does so after
-			// every call.
+			// The contender tries the lock only if it is free. A try of a held lock would test nothing
+			// new, because a probe lets the observer make such a try after every call.
 			needed := h.Role() == Victim || h == B && m.free(shared)
 			// Nobody tries after a crash (m.orphan), because the result would depend on whether the
 			// crashed client's lease has expired.
@@ -369,9 +382,9 @@ func clientVerbs() []verb {
 		func(m *model, h Holder) bool { return h == A && m.other },
 		toggle,
 	}, {
-		// To keep a call of the victim in flight, the probe delays the victim's next request.
-		// Nobody may be waiting for the lock, because the delay could then hit a waiter's poll
-		// instead of that call.
+		// VerbBusy starts a try on an unrelated lock, and delays the victim's next request, which
+		// should be that of the try. So it is illegal while anybody waits for the lock. A waiting
+		// thread of the victim polls, and its poll could be delayed in place of the try.
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering

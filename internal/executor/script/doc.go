@@ -7,16 +7,17 @@
 //     "A.acquire+B.wait+A.release". Sequences are generated from a state machine of a correct lock.
 //     In this package, "the model" is that state machine, and not a model of a published lock.
 //     A few scripts are written by hand.
-//   - A fault, if there is one, begins in the last call of a sequence. That call is the probe's [Step].
+//   - A fault, if there is one, begins in the last call of a sequence. A [Step] describes that call.
 //   - A [Reaction] says what the clients do while the fault lasts.
 //   - A continuation is a second, short Sequence, whose calls are made after the fault.
 //
-// A probe has three clients. The victim is under test: a fault hits either the victim or the store.
-// The contender competes with the victim for the lock, and the observer tries the lock to see
-// whether it is taken.
+// A probe has three clients. The victim is the client whose calls are under test, and a fault hits
+// either the victim or the store. The contender competes with the victim for the lock, and the
+// observer tries the lock to see whether it is taken.
 //
-// The threads that make the calls of a sequence are called holders, even while they do not hold the
-// lock. A and A2 are two threads of the victim, B is the contender, and C is the observer.
+// A sequence names four threads that can make calls. A and A2 are two threads of the victim, B is
+// the contender's thread, and C is the observer's. These threads are called holders, even while
+// they do not hold the lock.
 //
 // A probe has two locks. The first lock is the one under test. Only A may take the second lock.
 //

@@ -23,8 +23,9 @@ const (
 	// Stays is the default: the contender acquires the lock, and still holds it when the fault
 	// ends.
 	Stays Reaction = ""
-	// Leaves means that the contender acquires and releases the lock before the fault ends. After
-	// the fault, the victim tries the free lock before it releases its stale lease.
+	// Leaves means that the contender acquires and releases the lock before the fault ends. The lock
+	// is then free. If the victim is left with a stale lease, it tries the lock again after the
+	// fault, to test that nothing left over from the stale lease ends the new one.
 	Leaves Reaction = "leaves"
 	// CutsIn means that the contender tries the lock once, while the victim's request is in flight.
 	// If the try succeeds, the contender keeps the lock until after the fault.
@@ -39,11 +40,13 @@ const (
 	// Overlaps means that the victim makes its next call while the fault is still delaying a
 	// request or a reply of the previous call.
 	Overlaps Reaction = "overlaps"
-	// Retries means that the victim tries the lock again after its call has failed. If the failed
-	// call has left a record in the store, the try comes before that record expires.
+	// Retries means that the victim tries the lock again after its call has failed. For example, an
+	// acquire writes its record, but fails because the reply is lost. The try comes before that
+	// record expires, and so tests what the library does when it finds its own record.
 	Retries Reaction = "retries"
-	// Cancels means that the victim cancels its call. The fault ends when the call returns, or when
-	// the call's request should have timed out, whichever comes first.
+	// Cancels means that the victim cancels its call while the fault delays a request or a reply. The
+	// fault ends when the call returns. If the call ignores the cancellation, the fault ends after a
+	// time that is longer than the default timeout of a request.
 	Cancels Reaction = "cancels"
 	// CancelsEarly is like Cancels, but the fault ends before the request times out.
 	CancelsEarly Reaction = "cancels-early"
@@ -66,11 +69,11 @@ func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndL
 
 // These tables say where each kind of fault (fault.Effect) is probed, and with which reactions.
 // They list only the exceptions, so an effect that is added to package fault is probed without a
-// change here. By default, an effect is probed with the reaction Stays:
+// change here. By default, an effect is probed with the reaction Stays, in these places:
 //
-//   - An effect that can fire at a request is probed at each request.
-//   - An effect that can fire at any time is probed at the start of StepAcquire, StepHold and
-//     StepWaiting.
+//   - If it can fire at a request, it is probed at each request of the victim.
+//   - If it can fire at any time, it is probed at the start of three steps: when the victim acquires
+//     the free lock (StepAcquire), holds it (StepHold), and waits for it (StepWaiting).
 var (
 	// unprobed has the effects that no probe of a library injects.
 	unprobed = []fault.Effect{
@@ -92,9 +95,10 @@ var (
 		fault.LoseRequest:  {Stays, Leaves},
 		fault.ResetRequest: {Stays, Leaves},
 		fault.ErrorReply:   {Stays, Leaves},
-		// RetryReply makes the library send its renewal again. With Overlaps, the victim releases
-		// the lock meanwhile, so the repeated renewal can arrive after the release. That is
-		// possible even if the library sends both on one connection.
+		// With Overlaps, the victim releases the lock while its renewal is delayed. That tests a
+		// renewal that reaches the store after the release. A mere delay cannot bring that about if the
+		// library sends both on one connection, which keeps them in order. RetryReply can, because it
+		// answers the delayed renewal with "try again", and the library sends it anew.
 		fault.RetryReply: {Stays, Overlaps},
 		fault.Partition:  {Stays, Tries},
 	}
@@ -110,8 +114,8 @@ var (
 	}
 
 	// inSteps is for faults that begin at the start of a step, and not at a request. It maps an
-	// effect and the name of a step to the reactions. An effect that is listed here is probed at
-	// the start of only the steps that are listed for it.
+	// effect and the name of a step to the reactions. If an effect has an entry here, the entry
+	// replaces the three default steps.
 	inSteps = map[fault.Effect]map[string][]Reaction{
 		fault.Crash:     {StepHold: {Stays}, holdShared: {Stays}, StepWaiting: {Stays}},
 		fault.Partition: {StepHold: {Stays, Leaves, Long}, holdShared: {Stays, Leaves}, StepWaiting: {Stays, Releases}},
@@ -129,12 +133,12 @@ var (
 // holdShared is the name of the step in which the victim holds the lock in shared mode.
 const holdShared = StepHold + sharedSuffix
 
-// Faults yields each fault that is probed at one point of the step s, once for each reaction to the
-// fault. The argument "at" is that point. Its fields Op and Nth select a request of the victim, and
-// its zero value means the start of the step.
+// Faults yields each fault that is probed at one place in the step s, once for each reaction to the
+// fault. The parameter "at" gives that place. Its fields Op and Nth select a request of the victim,
+// such as the second GET. If "at" is zero, the place is the start of the step.
 //
-// The argument "period" is how long the lock may stay taken after its holder has gone. The size of a
-// fault, such as a clock offset, is derived from that time.
+// The parameter "period" is how long the lock may stay taken after its holder has died. The size of
+// a fault, such as a clock offset, is derived from that time.
 func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {
@@ -150,9 +154,10 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 	}
 }
 
-// probedEffects returns the effects that are probed, with the easiest to explain first: a crash, and
-// then faults of a message, the network, the process, the clock and the store. If several probes
-// find the same bug, a report shows the probe whose effect comes first.
+// probedEffects returns the effects that are probed, with the easiest to explain first. A crash
+// comes first. Then come the faults that hit one message, the network, the process, the clock and
+// the store, in that order. If several probes find the same bug, a report shows the probe whose
+// effect comes first.
 func probedEffects() (all []faulttable.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
@@ -193,9 +198,12 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 	return inSteps[effect][s.Name]
 }
 
-// aim returns a fault with the given effect and trigger, for the reaction r. The fault's target is
-// the victim or the store. Its Moment says how far a request has got when the fault fires. The
-// caller must set its Amount.
+// The function "aim" returns a fault with the given effect and trigger, for the reaction r. The
+// fault's target is the victim or the store. The caller must set the fault's Amount.
+//
+// A fault such as a pause or a partition can fire at several moments of a request, for example just
+// after the request is sent, or after the store has applied it. For such a fault, aim also chooses
+// the moment.
 func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 	f := fault.Fault{Effect: fault.Effect(info.Name), Target: Victim, Trigger: at}
 	switch {
@@ -205,8 +213,10 @@ func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 		// There is no moment to choose: either the fault is not aimed at a request, or the effect
 		// always fires at the same moment.
 	case r == Tries:
-		// Fire before the store applies this renewal. The reaction Tries looks for an overlap at
-		// the moment when the lease expires, and an applied renewal would postpone that moment.
+		// Fire before the store applies this renewal. With the reaction Tries, the contender takes the
+		// lock as soon as the lease expires in the store, to catch a victim that trusts its lease
+		// slightly too long. If the renewal were applied but its reply lost, the store would keep the
+		// lease for longer than the victim expects, which would hide such a bug.
 		f.Moment = fault.Sent
 	default:
 		f.Moment = fault.Applied

@@ -38,9 +38,10 @@ func (c Call) Shared() bool { return c.Base() != c.Verb() }
 // or not.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
-// suitsBusy reports whether c may follow VerbBusy, which keeps another call of the victim in flight
-// during c. The call c must be one that thread A makes on the first lock. That rules out VerbPass,
-// which only lets time pass, and VerbClose, which closes the whole client.
+// suitsBusy reports whether c may follow VerbBusy, which delays an unrelated request of the victim
+// while c runs. Only a call that holder A makes on the lock under test may follow. VerbPass and
+// VerbClose do not count as such calls, because one only lets time pass, and the other closes the
+// whole client.
 func (c Call) suitsBusy() bool {
 	onLock := c.verb.kind != "" && c.Verb() != VerbPass && c.Verb() != VerbClose
 	return c.Holder == A && onLock
@@ -113,7 +114,8 @@ func Parse(name string) (s Sequence, err error) {
 	return s, nil
 }
 
-// calls is like Parse, but panics if the name is invalid. It is for names in the source code.
+// The function "calls" is like Parse, but panics if the name is invalid. It is for names in the
+// source code.
 func calls(name string) Sequence {
 	s, err := Parse(name)
 	if err != nil {
@@ -122,7 +124,8 @@ func calls(name string) Sequence {
 	return s
 }
 
-// after returns the state to which the call c leads from the state m, and whether c is legal in m.
+// The method "after" returns the state that follows m when the call c is made, and whether c is
+// legal in m.
 func (m model) after(c Call) (_ model, legal bool) {
 	if !c.verb.legal(&m, c.Holder) || m.busy && !c.suitsBusy() {
 		return m, false
@@ -139,8 +142,9 @@ type transition struct {
 	call Call
 }
 
-// last applies the calls of s to the state m. It returns the last transition, and whether all calls
-// were legal. If a call was illegal, the transition is that of the first illegal call.
+// The method "last" applies the calls of s to the state m. It returns the transition of the final
+// call, and whether all calls were legal. If a call is illegal, it stops there and returns the
+// transition of that call.
 func (m model) last(s Sequence) (t transition, legal bool) {
 	for _, c := range s {
 		t = transition{m, c}
@@ -160,7 +164,7 @@ func (s Sequence) Legal(a Abilities) bool {
 	return legal && t.call.Verb() != VerbBusy
 }
 
-// all yields every legal sequence of exactly n calls that begins in the state m.
+// The method "all" yields every legal sequence of exactly n calls that begins in the state m.
 func (m model) all(n int) iter.Seq[Sequence] {
 	return func(yield func(Sequence) bool) {
 		if n == 0 {
@@ -196,15 +200,14 @@ func (s Sequence) mirror() Sequence {
 func (m model) redundant(s Sequence) bool {
 	// A script gains nothing from either of these verbs as its last call:
 	//   - VerbBusy only affects the call after it.
-	//   - VerbPass only lets time pass. If leases are renewed, every script ends with such a wait
-	//     anyway.
+	//   - VerbPass only lets time pass. Unless leases are fixed, a probe does that anyway after the
+	//     last call of its script, to test that the remaining leases are still being renewed.
 	if last := s[len(s)-1].Verb(); last == VerbBusy || last == VerbPass && !m.Fixed {
 		return true
 	}
-	// Without a fault, the victim and the contender are alike. A sequence then tests the same as
-	// its mirror image, in which A and B are exchanged. If both are legal, only the one in which A
-	// begins is kept. A sequence with A2 has no mirror image, because the contender has no second
-	// thread.
+	// Without a fault, the victim and the contender are alike. So "B.acquire+A.wait" tests the same
+	// as its mirror image, "A.acquire+B.wait". If both are legal, keep only the one that holder A
+	// begins. A sequence with A2 has no mirror image, because the contender has no second thread.
 	_, mirrored := m.last(s.mirror())
 	return s[0].Holder == B && mirrored && !slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A2 })
 }
@@ -226,8 +229,9 @@ func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 const (
 	// Depth is the length up to which every sequence is run as a script.
 	Depth = 3
-	// Reach is the greatest length of a generated script. A sequence that is longer than Depth is
-	// run only if no earlier script ends with the same call in the same state of the model.
+	// Reach is the greatest length of a generated script. There are too many sequences longer than
+	// Depth to run them all. So one is run only if it tests something new: no earlier script may end
+	// with the same call, made in the same state of the model.
 	Reach = 4
 	// Continued is the greatest length of a continuation.
 	Continued = 2
@@ -270,13 +274,18 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 // in the last call of such a script, and the earlier calls set the scene.
 //
 // Each such script costs many probes, because every fault is tried at every request of the last
-// call. So Sites keeps only the shortest script for each site. A site is a call of the victim,
-// together with the circumstances that may change the call's requests: with or without a contender,
-// on a new or a used lock, and after a crash or not.
+// call. So Sites groups the scripts whose last calls should send the same requests, and keeps only
+// the shortest of each group. Such a group is called a site. Two scripts belong to one site if they
+// end with the same call, and agree on these questions:
 //
-// Holding a lease is a site too. There is one such site for each verb with which the victim can
-// begin to hold a lease, such as VerbTry or VerbDowngrade. The reason is that a library may start
-// its renewals in separate code for each of these verbs.
+//   - Does the contender hold the lock or wait for it?
+//   - If the call is an acquire, has the victim released the lock before?
+//   - May the lease of a crashed client still be in the store?
+//
+// A script may also end with VerbPass while the victim holds a lease, so that faults hit the
+// renewals. Such scripts are also told apart by the victim's previous call. For example,
+// "A.acquire+pass" and "A.try+pass" are different sites, because a library may start its renewals
+// in different code for an acquire and for a try.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
 		step      string // the name of the step
@@ -303,15 +312,17 @@ func Sites(a Abilities) (scripts []Sequence) {
 			origin := s[:n-1].lastVerbOf(A)
 			switch {
 			case s.step().Holds() && origin != VerbAcquire:
-				// The victim holds a lease that did not come from a plain acquire. Keep one site
-				// for each step name and preceding verb, whatever the circumstances.
+				// The script ends in a hold, and the victim's previous call was not a plain acquire but,
+				// for example, a try or a downgrade. To save probes, keep only one site for each such verb
+				// and step name, whether or not there is a contender or has been a crash.
 				at = site{step: at.step, after: origin}
 			case n > Depth:
 				// Only the sites of the case above may have a script of more than Depth calls.
 				continue
 			case t.call.verb.kind == Reentering:
-				// An inner lease is one that a holder gets by acquiring its lock again. Its release
-				// is a separate site for each verb that can give an inner lease.
+				// The last call acquires or releases an inner lease, which a holder gets by acquiring its
+				// lock again. Releasing the inner lease of VerbReenter may send other requests than
+				// releasing that of VerbReadInWrite, so make them separate sites.
 				at.after = t.from.leases[A].inner
 			}
 			if at.step != "" && !seen[at] {
@@ -333,10 +344,12 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// "everything" has the abilities of a lock with every optional call. Sequence.step uses it in place
-// of a real lock's abilities, so that a sequence has the same Step for every lock.
+// The variable "everything" has the abilities of a lock with every optional call. A saved probe
+// names its sequence, but not the abilities of its lock. So Sequence.step works out the probe's
+// Step with these abilities, and a sequence has the same Step for every lock.
 //
-// Abilities.Threads is left out, so a sequence that uses A2 has no Step and gets no fault.
+// Abilities.Threads is left out. Every call of A2 is therefore illegal, so a sequence that uses A2
+// has no Step and gets no fault.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that
@@ -358,7 +371,8 @@ func (s Sequence) step() Step {
 	}
 	switch {
 	case own.State == LeaseWaiting && c.Holder == B && c.Verb() == VerbRelease:
-		// The call is the contender's, but it makes the waiting victim send requests.
+		// The contender releases the lock for which the victim waits. Faults are aimed at the requests
+		// with which the victim then takes the lock.
 		return Step{Name: StepHandOff + mode, Call: Acquiring, Repeats: true}
 	case c.Holder != A || c.verb.kind == "":
 		return Step{}
@@ -369,12 +383,14 @@ func (s Sequence) step() Step {
 	case c.Verb() == VerbPass:
 		return Step{Name: StepHold + mode, Call: Renewing, Repeats: true}
 	case c.Base() == VerbWait:
-		// Keep the fault armed after the step. The fault may be aimed at the reply to a request
-		// that waits for the lock to become free. That reply comes only in StepEnding, when the
-		// lock is released.
+		// Keep the fault armed after the step, because its moment may not have come yet. For example,
+		// the victim sends a request that the store answers only once the lock is free, and the fault
+		// is to lose that reply. The lock becomes free only after the script's last call, when the
+		// probe releases the remaining leases.
 		return Step{Name: VerbWait + mode, Call: Acquiring, Repeats: true, StaysArmed: true}
 	case c.Acquires() && t.from.free(c.Shared()):
-		// After a crash, the acquire polls until the crashed client's lease has expired.
+		// After a crash (t.from.orphan), the acquire polls until the crashed client's lease has
+		// expired. So its requests repeat.
 		return Step{Name: StepAcquire + mode, Call: Acquiring, Repeats: t.from.orphan}
 	case c.Verb() == VerbCancel:
 		return Step{Name: VerbCancel, Call: Acquiring, Secondary: true}
@@ -389,8 +405,9 @@ func (s Sequence) step() Step {
 // them. VerbAcquire in t also matches a try or a wait in the same mode.
 //
 // The holders of t may have other names in s. For example, "B.try+A.wait+B.release" contains
-// "A.acquire+A.release", with B in the place of A. The renaming must keep two threads of one client
-// in one client, and threads of different clients in different clients.
+// "A.acquire+A.release", with holder B in the place of holder A. If two holders belong to the same
+// client in t, their counterparts in s must too. If they belong to different clients, so must their
+// counterparts.
 func (s Sequence) Contains(t Sequence) bool {
 	return s.contains(t, map[Holder]Holder{})
 }
@@ -412,9 +429,9 @@ func (s Sequence) contains(t Sequence, renamed map[Holder]Holder) bool {
 		if c.Verb() == VerbPass {
 			return s[i+1:].contains(t[1:], renamed)
 		}
-		// For c to match, want.Holder must be renamed to c.Holder. Compare that renaming with each
-		// earlier one. Two holders that are the same in t must be the same in s, and two that
-		// differ must differ. The same goes for their clients.
+		// For c to match, want.Holder must be renamed to c.Holder, which must fit the earlier
+		// renamings. For example, if holder A was renamed to B, then A cannot now be renamed to C, and
+		// no other holder can be renamed to B. The same rule applies to the holders' clients.
 		names := map[Holder]Holder{want.Holder: c.Holder}
 		for from, to := range renamed {
 			holdersAgree := (from == want.Holder) == (to == c.Holder)
@@ -437,10 +454,11 @@ const (
 	FeatureShared = "shared"
 )
 
-// Features returns what is special about s. Acquiring, holding and releasing a lock are not
-// special, because every probe does that. A feature is FeatureThread, FeatureShared, or the name of
-// any other verb. The result follows the order of the calls, and may have repetitions. Findings are
-// grouped and titled by their features.
+// Features returns what sets s apart from plain acquiring, holding and releasing, which every probe
+// does. For example, the features of "A.acquire-shared+A.renew" are "shared" and "renew". A feature
+// is FeatureThread, FeatureShared, or the name of a verb. The verbs that begin an acquire are left
+// out, as are VerbRelease and VerbPass. The result follows the order of the calls, and may have
+// repetitions. Findings are grouped and titled by the features of their scripts.
 func (s Sequence) Features() (features []string) {
 	for _, c := range s {
 		if c.Holder == A2 {
@@ -456,11 +474,12 @@ func (s Sequence) Features() (features []string) {
 	return features
 }
 
-// Disturbs reports whether s crashes or closes a client, or delays a request. In a probe with such
-// a sequence, the victim must not use a process that also serves other probes.
+// Disturbs reports whether s crashes or closes a client, or delays a request. To save time, several
+// probes may use the same client as their victim. A probe with such a sequence needs a victim of
+// its own, because it could leave that client broken.
 func (s Sequence) Disturbs() bool { return s.has(VerbCrash, VerbClose, VerbBusy) }
 
-// has reports whether s has a call with one of the verbs.
+// The method "has" reports whether s contains a call with one of the given verbs.
 func (s Sequence) has(verbs ...string) bool {
 	return slices.ContainsFunc(s, func(c Call) bool { return slices.Contains(verbs, c.Verb()) })
 }
