@@ -53,9 +53,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 		v.Symptoms = nil
 		return
 	}
-	// verdictops.Conclude has set v.Vacuous, and given the verdict Unknown, if no safety property had
-	// a chance to fail. Let such a probe pass anyway, because it is one of many, and other probes
-	// test the safety properties.
+	// If no safety property had a chance to fail, verdictops.Conclude has set v.Vacuous and given the
+	// verdict Unknown. Let such a probe pass anyway, because it is one of many, and other probes test
+	// the safety properties.
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
@@ -73,8 +73,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 const unexercised = "nothing happened that could have violated it"
 
 // adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
-// a symptom. The result is "", or else names a safety property that could not be decided and says
-// why.
+// a symptom, unless its property is informational, which means that the overall verdict does not
+// depend on it. The result is "", or else names a safety property that could not be decided and
+// says why.
 func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
@@ -157,8 +158,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		return cmp.Or(rank(a)-rank(b), cmp.Compare(a.At, b.At))
 	})
 	v.Symptoms = firstOfEachKind(v.Symptoms)
-	// In a probe, each symptom overwrites the result of its property. Go backward, so that the gravest
-	// symptom is written last.
+	// Update the property of each symptom (see the function "show"). In a probe, a symptom always
+	// overwrites the result of its property. So go backward, and write the gravest symptom last.
 	for i, s := range slices.Backward(v.Symptoms) {
 		if t.IsProbe() {
 			v.Symptoms[i].Events = t.Cite(s)

@@ -81,8 +81,8 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 
 	// Derive what depends on the whole history.
 	x.collectPauses(p)
-	// Only in a probe does the checker excuse a lock because of the events that record faults. Other
-	// runs describe their faults in p instead.
+	// The events that record faults can excuse a lock only in a probe. Other runs describe their
+	// faults in p instead.
 	if p.Kind.IsProbe() {
 		x.addServerFaults()
 	}

@@ -228,8 +228,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 		firstSent := earliestFrom(own, func(g *Grant) time.Duration { return g.Sent })
 		for k, g := range own {
 			g.Kept = Never
-			// Drop the grants that were never released, or whose release had settled before g or any
-			// later grant was requested. They have no release that could end g or a later grant.
+			// Drop the grants whose release cannot end g or a later grant. Either there was no release,
+			// or it had settled before firstSent[k], the earliest request of g and the later grants.
 			older = slices.DeleteFunc(older, func(o *Grant) bool { return o.Release.settled < firstSent[k] })
 
 			// Decide whether the client's next grant may be a retake of g. It cannot be if g was
@@ -240,9 +240,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			if !over {
 				g.mayBeRetaken(next.Sent, ExemptOwnLease)
 				own[k+1].Reacquired = true
-				// If two acquires overlap and no tokens order them, the order in "own" is a guess that puts
-				// a shared grant last. So a shared "next" may really have come first, and g may be the
-				// retake.
+				// g may be a retake too. If two acquires overlap and no tokens order them, orderGrants has
+				// to guess, and puts a shared grant last. So a shared "next" may really have come before g.
 				guessed := next.Mode == history.Shared && next.Sent <= g.Acquire.To && !tokensDiffer(g, next)
 				g.Reacquired = g.Reacquired || guessed
 			}
@@ -259,8 +258,8 @@ func (x *Index) findRetakes(l *Lock, p *history.Promises) {
 			}
 			g.Kept = min(g.Kept, g.Expiry)
 
-			// Set Merged if a retake may have come before the acquire, a renewal or the release of g
-			// returned. Such a call may have acted on the retaken lease, so it proves nothing about g.
+			// Set Merged if the acquire, a renewal or the release of g may have returned after a retake.
+			// Such a call may have acted on the retaken lease, so it proves nothing about g.
 			g.Merged = g.Retaken <= max(x.confirmedAt(g), g.Refusal.Result.Time(), g.Release.Result.Time())
 			if !g.Merged {
 				// All those calls returned before any retake, so their results are about g. A retake is
@@ -336,11 +335,13 @@ func orderGrants(own []*Grant, p *history.Promises) {
 // tokensDiffer reports whether a and b have different tokens that can be used to order them.
 func tokensDiffer(a, b *Grant) bool { return a.Rank != 0 && b.Rank != 0 && a.Rank != b.Rank }
 
-// The function "successor" takes the grants of a client that follow some grant, as sorted by
-// orderGrants. It returns the one that the store may have made first, or nil if the list is empty.
-// That is normally grants[0]. But where acquires overlapped, their order may be a guess. So it
-// picks the grant that was requested first, because the caller needs the earliest time at which a
-// retake is possible. It skips a grant whose token shows that it came after grants[0].
+// The function "successor" returns the grant that may have come next after some grant of a client,
+// or nil if there is none. The argument "grants" has the client's later grants, as sorted by
+// orderGrants.
+//
+// The result is normally grants[0]. But where acquires overlapped, their order may be a guess. The
+// caller needs the earliest time at which a retake is possible. So the result is the grant that was
+// requested first, leaving out any grant whose token shows that it came after grants[0].
 //
 // firstSent[k] is the earliest Sent in grants[k:]. It only serves to end the search early.
 func successor(grants []*Grant, firstSent []time.Duration) *Grant {

@@ -77,9 +77,11 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	if !isFree {
 		return notAtAll, 0
 	}
-	// A lease that is left behind in the store blocks others for at most p.Expiry. So a hold, call or
-	// fault that ended before the time "expired" cannot have kept the lock taken after the last hold.
-	// The comments below call the other holds, calls and faults recent.
+	// The lock has had room for a holder since the last hold ended, at the time "since". But a lease
+	// that was left behind in the store may have blocked others beyond that time. Such a lease lasts
+	// for at most p.Expiry, so it matters only if it was left at the time "expired" or later. The
+	// comments below call a hold, call or fault "recent" if it lasted until "expired" or later, even
+	// if that was long before "at".
 	expired := since - p.Expiry
 	// repeatedAt has, by client, the time at which the client repeated a release that had been
 	// canceled. For example, the script cancels a release by c0, which fails, and so c0 calls release
@@ -143,7 +145,8 @@ func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
 		if first == nil {
 			first = k
 		}
-		// If a repeated release fails with "not held", the lease is definitely gone too.
+		// The executor gives a repeated release the phase Fail only if its error says that the lease is
+		// lost (lock.ErrLost). So that result also shows that the lease is gone.
 		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
 		if definite && k.To <= by {
 			last = k

@@ -224,7 +224,8 @@ func workResumes(p *timeline.Pass) {
 }
 
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
-// release must not be refused, unless another client has asked for the lock since.
+// release must not be refused. The try is not judged if another client has asked for the lock
+// since, or if a fault or a failed call may have left a lease in the store.
 func releaseFrees(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {

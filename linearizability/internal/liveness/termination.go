@@ -93,8 +93,8 @@ func afterLongStall(p *timeline.Pass, at time.Duration) bool {
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
-// out. It looks only at the end of the call, for a length of p.Period (at least one ttl), because a
-// timeout before that would have made the call fail sooner.
+// out. It looks only at the last p.Period (at least one ttl) of the call. A timeout before that
+// would have made the call fail sooner.
 func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 	return p.Stalled(max(k.From, k.To-p.Period), k.To, limits.RequestHeadroom(p.RequestTimeout))
 }
@@ -116,7 +116,9 @@ func onEndedLease(p *timeline.Pass, k *index.Call) bool {
 	})
 }
 
-// ReplicaSucceeds checks that no replica exits with an error before the first fault.
+// ReplicaSucceeds checks that no replica exits with an error before the first fault. An exit is
+// exempt if a stall may explain it, or if the application may have exited because the lock was
+// held.
 func ReplicaSucceeds(p *timeline.Pass) {
 	worked := map[int]bool{} // by client: whether its current process has worked
 	for i, e := range p.Index.Events {

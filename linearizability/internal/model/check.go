@@ -144,8 +144,9 @@ func lasting(holds []*Hold, until time.Duration) (kept []*Hold) {
 	}
 	for _, h := range holds {
 		// A hold may have no known end, for example because its client crashed. It would then be
-		// carried into every later window. So count h as over if the writer acquired the lock after
-		// h did, and h may have ended before the time "until".
+		// carried into every later window. But if the writer acquired the lock after h did, h must have
+		// ended by then, so drop h. The exception is a hold that cannot have ended before the time
+		// "until". It is kept, because it may be part of a conflict.
 		replaced := writer != nil && h.Acquire.To < writer.Acquire.From && h.End.From < until
 		over := replaced || h.End.To < until || h.Kind == Reported
 		if h == writer || !over {

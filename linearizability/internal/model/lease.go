@@ -22,9 +22,9 @@ type Lease struct {
 	Tokens bool
 }
 
-// The verbs of the steps that only Lease has, besides "acquires" and "ends". Most of them do not
-// stand for an action of a client. They mark the time at which something, such as the end of a
-// hold, becomes possible or impossible. leaseOperations assigns the times.
+// Besides "acquires" and "ends", which both models have, Lease has the following verbs. Most of
+// them do not stand for an action of a client. They mark the time at which something, such as the
+// end of a hold, becomes possible or impossible. leaseOperations assigns the times.
 const (
 	// mayEnd marks the start of Hold.End. From then on, another hold may take the lock.
 	mayEnd = "may end"
@@ -55,15 +55,16 @@ const (
 	// lock.
 	endable
 	// "lapsed" means that the hold is in its Gap. Either its release took effect before the gap, or
-	// the hold lasts at least until the end of the gap. The next steps may show which. If another
-	// hold takes the lock, the release took effect. If a report names this hold's client, the
-	// release may have had no effect, and the phase becomes "certain" again.
+	// the hold lasts at least until the end of the gap. The next steps may decide which. If another
+	// hold takes the lock, the release took effect. If a report names this hold's client, the model
+	// tries each explanation of that report. One of them is that the release had no effect, and in
+	// that explanation the phase becomes "certain" again.
 	lapsed
 	// pending means that an indeterminate acquire may still take the lock.
 	pending
-	// "possible" means that the time for an indeterminate acquire to take effect is over, and no
-	// report has shown that it did. It may have taken the lock all the same, so it can still explain
-	// a later report.
+	// "possible" means that an indeterminate acquire may have taken the lock earlier, but can no
+	// longer take it. No report has shown that it did. Its client may have the lock all the same, so
+	// the acquire can still explain a later report.
 	possible
 )
 
@@ -152,11 +153,12 @@ func (m Lease) report(s leaseState, client int) (states []leaseState) {
 		switch known := first[e.Shared]; {
 		case e.Client != client:
 		case e.holds():
-			// Explain the report by e, which then still has the lock. An indeterminate acquire that
-			// excludes e cannot have the lock as well. So drop such acquires if it is too late for
-			// them to take effect, which is what the phase "possible" means.
+			// Explain the report by e, which then still has the lock. So an indeterminate acquire that
+			// excludes e does not have the lock now. If that acquire is "pending", keep it, because it
+			// may take the lock later. If it is "possible", its time to take the lock is over, so drop
+			// it.
 			next := s.without(func(o entry) bool { return o.phase == possible && o.excludes(e.Hold) })
-			// If e is in its gap, the report also shows that e's release did not work.
+			// If e is in its gap, this explanation also means that e's release had no effect.
 			next = next.change(e.Hold, lapsed, certain)
 			if slices.Equal(next.entries, s.entries) {
 				// This explanation leaves the state unchanged. It allows every later step that
@@ -220,9 +222,11 @@ func earlierTokens(holds []*Hold) map[*Hold]int {
 	known := slices.DeleteFunc(slices.Clone(holds), func(h *Hold) bool { return h.Token == 0 })
 	slices.SortFunc(known, func(a, b *Hold) int { return cmp.Compare(a.Token, b.Token) })
 	earlier := map[*Hold]int{}
-	// The loop visits the holds in groups that have the same token.
+	// The loop visits the holds in groups that have the same token. For example, the tokens 1 to 4
+	// went to a reader, a writer, a reader and a reader. At token 4, "smaller" is 3. upToWriter is 2,
+	// because it counts only as far as the last group with a writer, which is that of token 2.
 	smaller := 0       // the number of holds before the current group
-	upToWriter := 0    // the number of holds up to the end of the last earlier group with a writer
+	upToWriter := 0    // the number of holds that a reader of the current group must follow
 	hasWriter := false // whether the current group has had a writer so far
 	for i, h := range known {
 		if h.Token > known[smaller].Token { // h begins a new group

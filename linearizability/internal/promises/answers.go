@@ -200,15 +200,17 @@ func (x *checker) holderAnswers(p *history.Params) verdict.Property {
 //
 //   - An acquire must not report a timeout before its wait limit has passed.
 //   - If an acquire reached its wait limit while another client held the lock all the time, it
-//     must report the lock as held.
+//     must report the lock as held. This applies only if the acquire had a fair chance to learn
+//     that. For example, it does not apply if the client was disturbed or has a slow link.
 //
 // The result "wrong" describes the mistake, and is "" if there is none. The result "proof" is the
 // event of the grant that contradicts the answer, or -1.
 func (x *checker) checkWaitLimit(k *index.Call, disturbances []history.Interval, p *history.Params) (wrong string, proof int) {
 	ret := k.Result
 	limited := x.ReachedLimit(k)
-	// To report the lock as held, k must say so, and must also say that it definitely failed. It may
-	// instead leave its outcome in doubt only if some client was disturbed during the call.
+	// The variable "reported" is true if k meets the second rule. k must say that the lock is held,
+	// and normally also that k definitely failed. If any client was disturbed during the call, k may
+	// leave its outcome in doubt.
 	reported := ret.Held && (ret.Phase == history.Fail || countDisturbed(disturbances, k.From, k.To) > 0)
 	// An acquire can be expected to know that the lock is held only if it sent requests, waited long
 	// enough for a reply, and was undisturbed.

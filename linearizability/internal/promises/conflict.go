@@ -1,7 +1,7 @@
 package promises
 
 // This file writes the messages for the violations of lock-linearizability, which
-// linearizability.go finds. A conflict is a smallest set of holds that contradict each other: no
+// linearizability.go finds. A conflict is a set of a few holds that contradict each other: no
 // correct lock could have produced them all (see model.Conflict).
 
 import (
@@ -54,8 +54,8 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	case len(conflict) == 2:
 		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
 		// Size is the overlap: for how long the other grant must have lasted after g was granted. A
-		// grant that never expires may have no end, so count at most until the end of the run, or
-		// until one ttl after the other grant was last extended if that is later.
+		// grant that never expires may have no end, so the count has a limit. That limit is the later
+		// of two times: the end of the run, and one ttl after the other grant was last extended.
 		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
 	default:
 		property.Detail += fmt.Sprintf(", which contradicts the responses about %d other grants", len(conflict)-1)
@@ -128,8 +128,8 @@ func (x *checker) wrongHolder(l *index.Lock, t *index.Call) verdict.Property {
 		}
 		break
 	}
-	// Also add the named client's last acquire since that grant that failed or is in doubt. It may
-	// be the cause of the wrong answer, by having left the client's name in the record.
+	// Since that grant, the named client may have made acquires that failed or are in doubt. Add the
+	// last of them. It may have caused the wrong answer, by leaving the client's name in the record.
 	for _, a := range slices.Backward(l.Attempts) {
 		between := a.Returned() && a.Ended > last && a.Ended < t.Ended
 		if between && a.Client == t.Holder() && a.Op == history.OpAcquire {

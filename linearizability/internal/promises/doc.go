@@ -42,8 +42,8 @@
 //   - A client has a slow link if its round trip to the store, even without faults, is longer than
 //     the promised MaxRoundTrip.
 //   - Tampering is a change of a lock's record in the store by something other than a client.
-//   - A record is damaged from a tampering until the lock is granted to a writer whose acquire began
-//     after that tampering, and who has therefore written the record anew.
+//   - Tampering leaves the record damaged. The damage ends when a writer that began its acquire
+//     after the tampering is granted the lock, because that writer has written the record anew.
 //   - An epoch is the time from one tampering to the next.
 //
 // # Conventions

@@ -221,8 +221,9 @@ func (x *checker) overtakenAfterRelease(
 			continue
 		}
 		// g has passed k, which is allowed if g may have been a takeover. It was no takeover if the
-		// lock had been released, or if g is a reader that joined the previous reader. The latter is
-		// so if both have the same token, or if the previous reader still held the lock.
+		// lock had been released, or if g is a reader that joined the previous reader. Two readers
+		// count as joined if they have the same token, or if the first still held the lock when the
+		// second got it.
 		readers := before.Mode == history.Shared && g.Mode == history.Shared
 		joined := readers && (before.Token == g.Token || before.LastHold().To > g.Acquire.To)
 		// Passing k is also allowed for a try, and for an acquire that had reached its wait limit.

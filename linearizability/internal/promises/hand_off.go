@@ -38,9 +38,9 @@ func (x *checker) handOff(p *history.Params) verdict.Property {
 	f := handOffChecker{x: x, p: p, limit: handOffLimit(p), excluded: x.disturbances(p)}
 	f.faults = f.excluded
 	if !x.HasRequestCounts && len(p.Disturbed) > 0 {
-		// Leave the short stalls of the host out of f.faults, because they cannot make a request
-		// fail. The long stalls remain, because p.Disturbed includes them. This is done only for a
-		// history that does not record how many requests each call sent.
+		// This history does not record how many requests each call sent. For such a history, f.faults
+		// leaves out the stalls of the host that are too short to make a request time out. The longer
+		// stalls remain, because p.Disturbed includes them.
 		f.faults = slices.Concat(p.Paused, p.Disturbed)
 	}
 	f.free = map[string][]index.Span{}
@@ -227,9 +227,9 @@ func (f *handOffChecker) held(l *index.Lock, k int) index.Span {
 }
 
 // takenAfter returns a time by which every client that held l at the time "at" has certainly lost
-// the lock. A writer excludes all other holders, so the result is when the first writer that
-// certainly took l after "at" learned of its grant. The result is index.Never if there is no such
-// writer.
+// the lock. A writer excludes all other holders. So takenAfter looks for the first writer that
+// certainly took l after "at", and returns the time at which that writer's acquire returned. The
+// result is index.Never if there is no such writer.
 func (f *handOffChecker) takenAfter(l *index.Lock, at time.Duration) time.Duration {
 	for _, g := range l.Grants[l.GrantsBefore(at):] {
 		if g.Mode == history.Shared {
