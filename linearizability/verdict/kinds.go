@@ -12,7 +12,8 @@ const (
 	// TwoHolders means that more clients held the lock than it allows.
 	TwoHolders SymptomKind = "two-holders"
 	// StaleHolder is like TwoHolders, but the lease of one holder may have ended without that
-	// holder's knowledge, for example while the holder was paused.
+	// holder's knowledge, for example while the holder was paused. It also covers work that a replica
+	// began in time, but that took effect too late.
 	StaleHolder SymptomKind = "stale-holder"
 	// NeverTold means that a holder got no loss signal after another client had taken over and the
 	// faults had healed, although the lock offers such a signal.
@@ -34,15 +35,17 @@ const (
 	LeaseLost SymptomKind = "lease-lost"
 	// ExpiredGrant means that an undisturbed client was granted a lease that had already expired.
 	ExpiredGrant SymptomKind = "expired-grant"
-	// Stuck means that a client could not acquire the lock in time, although nobody held it.
+	// Stuck means that a client could not acquire the lock in time, although nobody held it. For an
+	// application, it means that all replicas were idle for too long.
 	Stuck SymptomKind = "stuck"
-	// NotFreed means that the lock was refused after a successful release.
+	// NotFreed means that a try was refused well after a successful release, although no other client
+	// had asked for the lock since.
 	NotFreed SymptomKind = "not-freed"
 	// MissedRelease means that a client kept waiting although the lock had been released and was
 	// free.
 	MissedRelease SymptomKind = "missed-release"
-	// LeaseDropped is a warning: a holder lost its lease to a fault that was brief enough to leave
-	// time for a renewal.
+	// LeaseDropped is a warning: a holder lost its lease to a fault that a lock should survive. That
+	// is a network fault brief enough to leave time for a renewal, or a wrong clock at the holder.
 	LeaseDropped SymptomKind = "lease-dropped"
 	// Blocked is a warning: after a brief fault, a client had to wait although nobody held the
 	// lock.

@@ -59,10 +59,11 @@ type Grade uint8
 
 // The grades, the gravest first.
 const (
-	// GradeViolation means that the lock broke a rule, and nothing excuses that.
+	// GradeViolation means that the lock broke a rule, and nothing excuses that. With --strict,
+	// warnings and limitations get this grade too.
 	GradeViolation Grade = iota
-	// GradeWarning means that a brief fault caused a needless wait or the needless loss of a lease.
-	// No client believed that it held the lock when it did not.
+	// GradeWarning means that a minor fault, such as a brief partition, caused a needless wait or the
+	// needless loss of a lease. No client believed that it held the lock when it did not.
 	GradeWarning
 	// GradeLimitation means that the declared kind of lock cannot prevent the symptom, or that a
 	// fault of the server explains it. For example, a lock without a deadline cannot stop a paused

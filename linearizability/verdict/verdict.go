@@ -128,8 +128,9 @@ type Property struct {
 	Detail string `json:"detail"`
 	// Evidence counts the chances that the property had to fail.
 	Evidence
-	// Lock is the name of the lock in the counterexample, which is the part of the history that
-	// shows a violation. Lock and the following fields are zero if there is no counterexample.
+	// Lock is the name of the lock in the counterexample, which is the part of the history that shows
+	// a violation. An Unknown result may also use Lock and the following fields, to show what could
+	// not be decided. In other results, they are zero.
 	Lock string `json:"lock,omitempty"`
 	// At is the time of the counterexample, in nanoseconds since the start of the run.
 	At int64 `json:"at,omitempty"`
@@ -176,9 +177,9 @@ func (v *Verdict) Property(name string) (Property, bool) {
 	return Property{}, false
 }
 
-// Promised reports whether the lock promises the property. The status NotApplicable alone does not
-// show that, because a promised property also gets that status if the history gave no chance to
-// check it.
+// Promised reports whether the lock promises the property, or the property needs no promise. The
+// status NotApplicable alone does not show that, because a promised property also gets that status
+// if the history gave no chance to check it.
 func (p Property) Promised() bool {
 	return p.Verdict != NotApplicable || !strings.HasPrefix(p.Detail, "not promised")
 }

@@ -89,8 +89,9 @@ func (x *checker) unexpiredLeases(l *index.Lock, p *history.Promises) (leases []
 		h := g.Holds[0]
 		end, _ := possibleEnds(g, p)
 		if p.Holders > 1 {
-			// In a semaphore, a permit counts as taken only until it may have expired, even if its
-			// release later reports success.
+			// possibleEnds may take a successful release as proof that the lease lasted until then. For a
+			// semaphore, do not rely on that. Favor the lock, and count a permit as taken only until it
+			// may have expired.
 			end.From = min(end.From, g.Expiry)
 		}
 		x.countDoubt(g, end.From, p)
@@ -123,9 +124,9 @@ func (x *checker) countDoubt(g *index.Grant, end time.Duration, p *history.Promi
 	case g.Doubt != index.NotExempt:
 		x.tally.Count(g.Doubt)
 	case g.Release.Phase() == history.Fail && !g.ReleaseFailedInStore(p), max(end, g.Expiry) <= g.Acquire.To:
-		// The lease may have expired at an unknown time. Either its release failed at a time when it
-		// may already have expired by the holder's clock, or it may have expired even before the
-		// acquire returned.
+		// The lease may have expired at an unknown time. In the first condition, the release failed,
+		// but so late that the lease may have been over by the holder's clock. In the second, the lease
+		// may have expired even before the acquire returned.
 		x.tally.Count(index.ExemptMayHaveExpired)
 	case !released:
 		// The release is in doubt, or it failed. Even a failed release may have ended the grant:
@@ -233,7 +234,7 @@ func LeaseHolds(p *timeline.Pass, l *index.Lock) (model.Model, []*model.Hold) {
 // The parameter "asking" has, for each client, the intervals in which the client had an acquire in
 // progress. The parameter "certain" has the intervals in which it certainly had the lock.
 func reports(p *timeline.Pass, l *index.Lock, asking, certain index.ClientIntervals) (holds []*model.Hold) {
-	// For each client, the end of the last call that named the client as the holder.
+	// For each client, the end of the last model.Reported hold that names the client.
 	last := map[int]time.Duration{}
 	for i, t := range l.Attempts {
 		switch {

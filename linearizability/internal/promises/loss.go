@@ -152,9 +152,10 @@ func lossExemption(g *index.Grant, loss index.Loss, at time.Duration, p *history
 	case l.NextTamper(g.Sent) <= at:
 		return index.ExemptTampered
 	case min(g.Expiry, g.Retaken) <= at:
-		// Another call of the same client may have ended the lease. For example, c0 acquires the lock
-		// twice, and the store treats both grants as one lease. When c0 releases the first grant, the
-		// second is lost too.
+		// The promised lease was not over yet, and there was no tampering. So g.Expiry, like g.Retaken,
+		// can be this early only because of another call of the same client. Such a call may have ended
+		// the lease. For example, c0 acquires the lock twice, and the store treats both grants as one
+		// lease. When c0 releases the first grant, the second is lost too.
 		return index.ExemptOwnLease
 	}
 	// The store may have replaced g with a grant that cannot share the lock with g. Look at the

@@ -131,12 +131,12 @@ func (x *checker) recovered(holds []*index.Hold, incidents []time.Duration, limi
 				// The hold is empty, or has no part between this incident and the next.
 				continue
 			}
-			// "due" is when the limit ends. Stalls, and pauses of the holder, make it end later.
+			// Holds may overlap until incident+limit. "due" is that time, moved later for stalls, pauses
+			// of the holder and late timers.
 			due := x.Deadline(h.Client, incident, limit)
 			// A hold that began before "due" may rightly overlap others at first, so it is tallied as
-			// exempt. The reason is the incident itself (ExemptTampered) if the hold began within the
-			// promised time. It is ExemptStalled if the hold began after the promised time, but before
-			// "due".
+			// exempt. If it began before incident+limit, the incident itself excuses it (ExemptTampered).
+			// If it began later, only the extra time up to "due" excuses it (ExemptStalled).
 			switch {
 			case from < incident+limit:
 				why = index.ExemptTampered

@@ -1,8 +1,8 @@
 package promises
 
 // This file checks the automatic renewal of leases. A lock must not renew a lease when asked not to
-// (the property renewal-off). Otherwise it must send renewals often enough (renewal-interval), and
-// they must succeed if the store can be reached (lease-renewed).
+// (the property renewal-off). If automatic renewal is on, the lock must send renewals often enough
+// (renewal-interval), and a holder that can reach the store must keep its lease (lease-renewed).
 
 import (
 	"time"
@@ -125,7 +125,8 @@ func (x *checker) leaseRenewed(p *history.Params) verdict.Property {
 			if !g.AutoRenew || !lost && to-g.Acquire.To <= p.TTL {
 				continue // the lock does not renew this lease, or the hold was too short to need it
 			}
-			// The hold is a case: it was lost, or it outlasted one ttl. Look at its last ttl.
+			// The hold is a case: it was lost, or it outlasted one ttl. Look at its last ttl, with a
+			// margin for clock drift.
 			from := to - (p.TTL + p.MaxDrift())
 			// renewalExemption needs to know whether anybody else wanted the lock in that ttl. The set
 			// "busy" has an interval for each acquire of the lock, whether granted or not. One of them

@@ -125,6 +125,7 @@ func (x *checker) acquirePersists(p *history.Params) verdict.Property {
 		case ret.Phase == history.OK || k.GiveUpEvent >= 0:
 			x.tally.Count(index.NotExempt)
 		case ret.Refused:
+			// The store returned an error that is not worth retrying.
 			x.tally.Count(index.ExemptDisturbed)
 		case x.DamagedDuring(k.Lock, k.From, ret.Time()):
 			// A lock may return an error for a record that none of its clients wrote.

@@ -33,8 +33,11 @@ var exclusionRules = []timeline.Rule{
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
 // linearizability checker Porcupine about the holds as they were recorded. If the holds overlap, it
-// cuts each hold short at the time from which the hold is excused, and asks again. An overlap that
-// remains is a violation, and an overlap that disappears is a limitation.
+// asks again, and this time allows for excuses. A hold with an excuse then ends where that begins,
+// and the threads of a client may share the lock if the contract says so.
+//
+// An overlap that disappears is a limitation. An overlap that remains is a violation, unless the
+// lock promises FencedOnly.
 func MutualExclusion(p *timeline.Pass) {
 	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
 	for lock := range p.Holds {

@@ -48,8 +48,9 @@ func lossSignaled(p *timeline.Pass) {
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
 	if h != g.LastHold() {
-		// After h ended, the client considered its lease valid again, which began another hold of
-		// the same grant. Any loss signal in g.Lost belongs to that later hold.
+		// After h ended, the client considered its lease valid again, which began another hold of the
+		// same grant. Any loss signal in g.Lost belongs to a later hold, so count the silence only
+		// until the end of h.
 		return min(h.To, p.End)
 	}
 	return min(max(h.To, min(g.Lost, g.GivenUp())), p.End)

@@ -47,8 +47,8 @@ func leaseRetained(p *timeline.Pass) {
 // attempt that succeeded. After a wait of more than a ttl, such a lease seems to be over at once.
 func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	// Estimate when the successful attempt began, because a stall before then cannot have used up the
-	// lease. An attempt may take several requests. Assume that it began with the earliest request
-	// that was sent less than one lease length (p.Lease) before the client's last request.
+	// lease. An attempt may take several requests. So go back one lease length (p.Lease) from the
+	// client's last request. Assume that the attempt began with the first request after that time.
 	last := p.LastRequest(h.Client, h.From).Time()
 	asked := max(h.Acquire.From, min(last, p.NextRequest(h.Client, last-p.Lease)))
 	// The acquire may also have waited at the server behind another client that had a fault.

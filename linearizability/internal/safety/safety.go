@@ -1,5 +1,6 @@
 // Package safety checks that a lock never misleads its holders. It has rules 1 to 3 of
-// docs/reference/checker.md, which apply to every lock, whatever the lock promises:
+// docs/reference/checker.md. The rules apply to every lock, but some of their checks need a feature
+// or a promise, such as a loss signal:
 //
 //   - exclusion.go: no more clients hold the lock at once than it permits.
 //   - notification.go: a holder that has lost the lock learns of the loss in time.

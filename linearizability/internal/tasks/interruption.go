@@ -51,8 +51,8 @@ func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before t
 		case isolates(f) && f.From < has.From && r.From < f.To:
 			// The process began the task without a claim, which the fault does not excuse. For example,
 			// c0 is cut off from the server, and much later, while still cut off, it begins the task. c0
-			// cannot have claimed the task during the fault. Nor can it have done so before the fault,
-			// because has.From is the earliest possible time of the claim.
+			// cannot have claimed the task during the fault. Nor can it have done so earlier, because the
+			// fault began before has.From, the earliest possible time of the claim.
 			return false
 		}
 		return f.Overlaps(has.From, has.To)
@@ -110,8 +110,8 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 }
 
 // serverWasDown reports whether the server was restarting, or was being replaced by its backup, at
-// the given time or just before. Only such a fault can make the load fail to submit a task. The
-// other faults are injected by the proxies, which the load does not use.
+// the given time or just before. Only such a fault can keep the load from reaching the server. A
+// network fault cannot, because it is injected by the proxies, which the load does not use.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.OfServer() && faultinfo.Span(f.Fault) == faulttable.Recovering && f.Overlaps(at-limits.WorkSlack, at)

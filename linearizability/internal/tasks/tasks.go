@@ -164,9 +164,10 @@ func replicaGoesOn(p *timeline.Pass) {
 			submitted = e.Time()
 		}
 	}
-	// No replica has begun a task after the time in the variable "since". That is no failure if no
-	// task was submitted after that time either. But that can be known only if the load prints the
-	// IDs of its tasks (Submits is set), because otherwise the history records no submissions.
+	// No replica has begun a task after the time in the variable "since". That is fine if there was
+	// nothing to do, because the last submission came before that time. This exemption needs a load
+	// that prints the IDs of its tasks (Submits is set). Without such a load, the history records no
+	// submissions.
 	nothingToDo := p.Profile.Work.Tasks.Submits != "" && submitted < since
 	if since == 0 || p.Exempts(nothingToDo, index.ExemptCutShort) || !p.Exceeds(since, p.End, limits.TaskTimeout(&p.Params)) {
 		return

@@ -27,9 +27,8 @@ func (p *Pass) LeaseKind() history.LeaseKind {
 }
 
 // UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
-// did everything right. It returns Never if nothing excuses an expiry. In particular, it returns
-// Never outside of probes, if the contract declares no kind of lease, and if it declares that
-// leases never expire.
+// did everything right. It returns Never if nothing excuses an expiry. An expiry can be excused
+// only in a probe, and only if the contract declares a kind of lease that can expire.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 	if !p.IsProbe() {
 		return index.Never
@@ -152,11 +151,10 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// MayPrecede takes two holds, of which the first began after the second according to the history.
-// It reports whether the server may nevertheless have granted them in the opposite order. For
-// example, the server grants the lock to c1, but the reply is delayed. c1's lease expires, and c0
-// acquires the lock and begins h. Only then does c1 get its reply and begin its hold, which is the
-// parameter "later".
+// MayPrecede reports whether the server may have granted the hold "later" before h, although
+// "later" began after h in the history. For example, the server grants the lock to c1, but the
+// reply is delayed. c1's lease expires, and c0 acquires the lock and begins h. Only then does c1
+// get its reply and begin the hold "later".
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
 	// In the example, c1's lease ended before h began. A correct lock needs an excuse for that. The
 	// exception is a lock that promises FencedOnly, which declares that a client may go on believing

@@ -206,10 +206,10 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 }
 
 // addingUp finds the interruptions among the given gaps, which are spans in which a client could
-// not renew its lease. An interruption is a series of consecutive gaps whose durations add up to
-// the parameter "length". The sum must be reached no later than the parameter "window" after the
-// start of the series. The interruption lasts until the end of the series' last gap, and its field
-// tooLong is the time at which the sum is reached.
+// not renew its lease. It starts at each gap in turn, and adds up the durations of that gap and the
+// following ones. If the sum reaches "length" within "window" of the start, these gaps make an
+// interruption. Its field tooLong is the time at which the sum was reached, and it ends with the
+// gap in which that happened.
 //
 // For example, with a length of 3s and a window of 10s, the gaps from 0s to 2s and from 5s to 7s
 // make an interruption from 0s to 7s, whose tooLong is 6s.

@@ -128,9 +128,9 @@ func (t *Timeline) howBegan(h *index.Hold) string {
 }
 
 // Contention counts how often a lock had the chance to violate mutual exclusion, given the holds of
-// that lock. The first result counts the acquires that were in progress while those holds left none
-// of the m.Permits permits free for them. The second result counts the acquires that were granted
-// at such a time.
+// that lock. The lock is full for an acquire while those holds leave no permit for it. The result
+// "cases" counts the acquires that were in progress while the lock was full. The result "excess"
+// counts those that were granted while it was full.
 func (t *Timeline) Contention(m model.Lock, lock *index.Lock, holds []*index.Hold) (cases, excess int) {
 	// The array "all" has the holds of all clients together, and "own" has the same holds by
 	// client. Both are indexed by history.Mode.

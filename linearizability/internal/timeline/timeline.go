@@ -184,8 +184,9 @@ func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
-// A Rule is one check of a property. The rules apply whatever a lock promises.
-// docs/reference/checker.md specifies them, and calls them the default invariants.
+// A Rule is one check of a property. Most rules apply whatever a lock promises.
+// docs/reference/checker.md specifies the rules for a lock, and calls them the default invariants.
+// The rules for a task queue are in docs/reference/tasks.md.
 type Rule struct {
 	// Property is the name of the property under which the rule's symptoms are reported.
 	Property string
