@@ -23,9 +23,10 @@ import (
 // If h is malformed or p is invalid, every property is Unknown. If ctx is done before the check has
 // finished, the properties that have not been decided are Unknown.
 //
-// If the run has the kind history.KindTasks, its clients are replicas of a scheduler or a queue.
-// The history is then checked against the rules of docs/reference/tasks.md instead, and the verdict
-// has only the properties of those rules.
+// If the run has the kind history.KindTasks, its clients are replicas of a scheduler or a queue. The
+// history is then checked against the rules of docs/reference/tasks.md instead, and the verdict has
+// only the properties of those rules. But if the input is invalid or ctx is already done, the verdict
+// has the usual properties, all Unknown.
 func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verdict {
 	v := verdict.Verdict{StoreContractBroken: p.StoreContractBroken}
 	t, err := load(p, h)
@@ -34,7 +35,8 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		conclude(context.WithoutCancel(ctx), &v, t, tasks.Rules())
 		return v
 	}
-	// First check what the lock promises.
+	// First make a result for every property, and check the lock's promises. A property that does not
+	// apply to this lock gets a result too.
 	for _, def := range promises.Properties {
 		// If the property is not checked, its status stays zero, which is Unknown.
 		property := verdict.Property{Detail: "not checked: the checker was stopped"}
@@ -121,9 +123,9 @@ func load(p history.Params, h history.Events) (*timeline.Timeline, error) {
 	if len(h) > math.MaxInt32 {
 		return nil, errors.New("too many events")
 	}
-	// A history is first checked as if the host had never stalled. So hide the stalls from index.New,
-	// which would extend the time limits for them. The timeline does get the stalls, so that a rule
-	// that fails can be applied again to see whether a stall explains the failure.
+	// A history is first checked as if the host had never stalled. index.New would extend the time
+	// limits by the length of the stalls, so hide the stalls from it. The timeline does get them. If a
+	// rule fails, it can then be applied again to see whether a stall explains the failure.
 	strict := p
 	strict.Stalls = nil
 	x, err := index.New(&strict, h)

@@ -47,10 +47,10 @@ type Coverage struct {
 	// Faults counts the faults that began, by effect. It is nil if there were no faults.
 	Faults map[fault.Effect]int `json:"faults,omitempty"`
 
-	// Uncontended has the latencies of the successful acquires that began while no client held the
-	// lock and no other acquire was in progress. Such an acquire may still have been slow. For
-	// example, a fault may have delayed it, or it may have waited for a crashed holder's lease to
-	// expire.
+	// Uncontended has the latencies of the successful acquires that began while no client held the lock
+	// and no other acquire was in progress. Such an acquire may still have been slow. For example, a
+	// fault may have delayed it, or it may have waited for a crashed holder's lease to expire. A
+	// crashed client no longer counts as holding the lock.
 	Uncontended []time.Duration `json:"-"`
 	// Calm is a subset of Uncontended. It covers only the acquires that were invoked after all
 	// faults had healed.
@@ -58,10 +58,10 @@ type Coverage struct {
 	// ContendedWait has the latencies of the successful acquires that found a holder or another
 	// acquire in progress.
 	ContendedWait []time.Duration `json:"-"`
-	// Failover has a time for each grant that was never released and that another client took over.
-	// The time ends when the other client gets the lock. It begins at the old holder's crash. If that
-	// holder did not crash, it begins at the holder's last renewal, or at its grant if it never
-	// renewed.
+	// Failover has the lengths of the takeovers by another client in which the old holder never tried
+	// to release. Each ends when the other client gets the lock, and begins at the old holder's crash.
+	// If that holder did not crash, it begins at the holder's last renewal, or at its grant if it never
+	// renewed. Failover is empty for a semaphore.
 	Failover []time.Duration `json:"-"`
 	// Handoff has the times from a release to the next grant, if the next holder was already
 	// waiting.
@@ -168,8 +168,9 @@ func (v *Coverage) addTransitions(l *index.Lock, p *history.Promises) {
 }
 
 // permitTakeovers counts the takeovers of a semaphore with the given number of permits. It looks only
-// at exclusive grants, each of which needs one permit. If all permits belong to unreleased grants
-// when a further grant is made, one of those must have expired, so the new grant is a takeover.
+// at exclusive grants, each of which needs one permit. A grant keeps its permit until its release
+// begins. If all permits are taken when a further grant is made, an earlier lease is assumed to have
+// expired, so the new grant counts as a takeover.
 func permitTakeovers(l *index.Lock, permits int) int {
 	var held []*index.Grant // the grants that have a permit
 	n := 0
@@ -189,9 +190,10 @@ func permitTakeovers(l *index.Lock, permits int) int {
 	return n
 }
 
-// addTransition records how the lock passed from one grant to the next. It is a takeover, unless a
-// successful release of the earlier grant began before the next grant. After such a release, it is a
-// hand-off if the next holder was already waiting, and otherwise nothing is recorded.
+// addTransition records how the lock passed from one grant to the next. The earlier grant counts as
+// released if its release succeeded, and began before the next grant. If it was not released, the
+// next grant is a takeover. If it was, and the next holder was already waiting, the next grant is a
+// hand-off. Otherwise nothing is recorded.
 func (v *Coverage) addTransition(before, next *index.Grant, p *history.Promises) {
 	// Some locks report every release as a success. If the lease of such a lock was reported lost
 	// before the release, the release did not free the lock. The next grant then counts as a

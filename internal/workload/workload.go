@@ -87,9 +87,10 @@ type Defaults struct{}
 // Prepare leaves the scenario as it is.
 func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
 
-// Name normally blames the fault of the probe and the step in which the fault began. There is an
-// exception for a limitation, and for a symptom that another declared contract would allow. Such a
-// symptom is due to the kind of lock or to the server, whichever step was hit; see ByContract.
+// Name normally blames the fault of the probe and the step in which the fault began. But some
+// symptoms do not depend on the step. One is a limitation, which the lock has no means to prevent.
+// Another is a symptom that would be allowed if the subject declared a different contract. For these,
+// Name blames the lock as a whole, or the server; see ByContract.
 func (Defaults) Name(r *executor.Result, s verdict.Symptom) Mechanism {
 	if m, ok := ByContract(r, s); ok {
 		return m
@@ -104,8 +105,8 @@ func (Defaults) Describe(_ *executor.Result, s verdict.Symptom) (title, advice s
 }
 
 // Grouping returns the default rule for grouping failures into findings: two violations with the same
-// kind of symptom are one problem if their mechanisms blame the same call, such as the release. See
-// Mechanism.SameCall.
+// kind of symptom are one problem if their mechanisms blame the same call, such as the release. A
+// mechanism that blames the lock as a whole matches any call; see Mechanism.SameCall.
 func (Defaults) Grouping() Grouping { return Grouping{SameCause: Mechanism.SameCall} }
 
 // A PlayFunc plays the probe s.Probe of a subject, and returns the result, as Player.Play does. The

@@ -26,8 +26,8 @@ import (
 // A Group is the replicas of one probe, together with the state of the script that directs them.
 //
 // The methods that make up a script return no errors. When a method cannot go on, it calls Stop. From
-// then on, waits return at once and no fault is injected, so the script quickly runs to its end,
-// where Play reports the reason.
+// then on, Until and Wait return at once and no fault is injected, so the script quickly runs to its
+// end, where Play reports the reason.
 //
 // Only the script's goroutine may wait, inject faults or stop the script.
 type Group struct {
@@ -45,9 +45,10 @@ type Group struct {
 	replicas []*Replica
 	// The function "started" tells the Limiter that the replicas have started; see DoneStarting.
 	started func()
-	// The field "command" is the process of the set-up command while that runs, and later a process
-	// of the load. It is nil if there is neither. If the probe ends with a set-up error, the error's
-	// message includes the last output of this process.
+	// The field "command" is the process of the set-up command while that runs. Later it is a process
+	// of the load, which may have exited; see the method "shell". It is nil before either has started,
+	// and between the two. If the probe ends with a set-up error, the error's message includes the last
+	// output of this process.
 	command atomic.Pointer[live.Process]
 	// The replicas' proxies write all requests to one log, which the method "scan" reads in order.
 	// The field "scanned" is the ID of the last request that it has read.
@@ -192,8 +193,8 @@ func (g *Group) Progressed(replicas ...*Replica) func() bool {
 	}
 }
 
-// WorkLimit returns the longest time for which the checker lets all replicas go without work. The
-// time counts from when no fault keeps the replicas from working any more.
+// WorkLimit returns how long the checker allows until some replica works. Time in which a fault keeps
+// the replicas from working does not count: the limit begins when that fault ends.
 func (g *Group) WorkLimit() time.Duration { return limits.WorkLimit(g.probe.Profile, g.lease) }
 
 const (
@@ -268,7 +269,8 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 	// replica's first system call on a file in the shared directory. Such a call may never come, so
 	// wait for it only until this timer runs out. firstCall returns the time that is left.
 	firstCall := g.d.Timer(timing.Start(g.probe.Profile.Work.Startup.D(), g.lease))
-	// A replica is missing until it has connected or has exited.
+	// A replica is missing until it has connected or has exited. With a lock in files, the first system
+	// call counts as connecting.
 	missing := func(r *Replica) bool {
 		noCall := g.d.TracesFiles() && firstCall() > 0 && len(g.d.Requests(r.index, 0)) == 0
 		return (noCall || r.Unconnected()) && r.Status().Exits == 0
@@ -326,12 +328,12 @@ func (g *Group) Arm(f fault.Fault) (end func()) {
 	})
 }
 
-// WaitBySeed waits for a fraction of the given period. The fraction depends on the scenario's seed,
+// WaitBySeed waits for a fraction of the given duration. The fraction depends on the scenario's seed,
 // so that repetitions of a probe inject their fault at different moments. With the seed 0 it does not
 // wait.
 func (g *Group) WaitBySeed(period time.Duration) {
 	// The fraction is seed*goldenRatio, modulo 1. The seeds 1, 2, 3 and 4 give about 0.62, 0.24, 0.85
-	// and 0.47. With this factor, consecutive seeds cover the period evenly.
+	// and 0.47. With this factor, consecutive seeds cover the duration evenly.
 	const goldenRatio = 0.618
 	g.Wait(time.Duration(float64(g.scenario.Seed)*goldenRatio*float64(period)) % period)
 }

@@ -59,9 +59,10 @@ func Measure(
 		return calm, nil, nil
 	}
 	crash, err = measureCrash(ctx, play, s, &calm.Scenario.Probe.Profile, strict)
-	// The run without a fault may have had the one violation that the test above lets pass: a replica
-	// has exited with an error. If measureCrash fails too, the cause is probably the same. So drop
-	// its error, which would end the exploration before the violation is reported.
+	// Return an error of measureCrash, except in one case. A replica may have exited with an error in
+	// the run without a fault, which is the one violation that the test above lets pass. Unless ctx has
+	// ended, measureCrash has then probably failed for the same reason. Its error would end the
+	// exploration before the violation is reported, so the error is dropped.
 	if err != nil && (calm.Outcome.Status != executor.ProbeViolation || ctx.Err() != nil) {
 		return nil, nil, err
 	}
@@ -190,7 +191,8 @@ func (e *Planner) adoptViolations() {
 }
 
 // AddSupported plans each of the given probes whose fault can be injected with this backend and its
-// protocol. It records the faults of the remaining probes as unsupported.
+// protocol. It records the faults of the remaining probes as unsupported. The protocol matters if a
+// fault replaces a reply by an error, because the proxy must know how to write that error.
 func (e *Planner) AddSupported(probes []script.Probe) {
 	kind, _ := backend.Find(e.Backends, e.Scenario.Backend) // cannot fail, because the measurement has used the backend
 	lacks, _ := world.Lacks(kind, e.Subject)                // after an error, unsupported probes may be planned, and fail when played
@@ -199,10 +201,10 @@ func (e *Planner) AddSupported(probes []script.Probe) {
 	for _, p := range probes {
 		switch err := lacks.Check(p.Fault); {
 		case err != nil && len(e.Only) == 0:
-			// The backend cannot inject the fault, so leave the probe out. If the user has selected
-			// probes by name (e.Only), do not leave it out here. The user may have named this very
-			// probe, and would be told that no such probe exists. If it is played, it is then found to
-			// be unsupported.
+			// The backend cannot inject the fault, so leave the probe out. This case does not apply if the
+			// user has selected probes by name (e.Only). The user may have named this very probe, and would
+			// be told that no such probe exists. The probe is then found to be unsupported only when it is
+			// played.
 			e.Unsupported[p.FaultName()] = err.Error()
 		case faulttable.Describe(p.Fault.Effect).Answers && !parsed, faulttable.Describe(p.Fault.Effect).NeedsProtocol && !conflicts:
 			e.Unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"

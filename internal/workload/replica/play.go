@@ -43,10 +43,10 @@ type Hooks struct {
 	Script func()
 
 	// Line is called for each line that a process of r prints, on the goroutine that reads the output
-	// of that process. It returns history.OpWork if the line is a unit of work, and history.OpOutput
-	// if it is not. The line is then added to the history as an event of that type. If the hook has
-	// added an event for the line itself, it returns false for "record", and no further event is
-	// added.
+	// of that process. It returns history.OpWork if the line is a unit of work, and history.OpOutput if
+	// it is not. If "record" is true, the line is passed to Replica.Note as an event of that type,
+	// unless it is blank. A hook that has already added its own event for the line returns false for
+	// "record".
 	Line func(r *Replica, line string) (op history.Op, record bool)
 	// Request records in the history what a request means. The hook is called on the script's
 	// goroutine for each request whose outcome is known, except those that only maintain a

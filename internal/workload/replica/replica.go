@@ -285,9 +285,9 @@ func (r *Replica) Status() State {
 // not count a start as asking for the lock.
 func (r *Replica) StatusLocked() State { return r.state }
 
-// Runs reports whether the latest process of r is still running. The fault fault.KillMain kills that
-// process, but not its children. After that fault, Runs returns true until the children have exited
-// too.
+// Runs reports whether the latest process of r is still running. There is one exception. The effect
+// fault.KillMain kills that process, but not its children. After such a fault, Runs keeps returning
+// true until the children have exited too.
 func (r *Replica) Runs() bool {
 	// If the method "launch" is starting a process, wait until it has stored the process in
 	// r.process. Otherwise Runs could return false although the new process is already working.

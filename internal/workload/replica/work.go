@@ -56,8 +56,8 @@ type Classifier struct {
 	pattern *regexp.Regexp
 	// The field "request" is the part of the user's pattern before the Arrow. For the pattern
 	// "INCR count -> 7", it is "INCR count". It recognizes an attempt at work that has no reply yet,
-	// or got another reply. If that part is not a valid expression or matches everything, the field
-	// has the whole pattern.
+	// or whose reply does not match the pattern. If that part is not a valid expression or matches
+	// everything, the field has the whole pattern.
 	request *regexp.Regexp
 	// The field "ordinary" is the set of the kinds of requests (see kindOf) for which an ambiguous
 	// reply is an ordinary result and not a refusal.
@@ -147,9 +147,9 @@ func (c *Classifier) IsWork(q wire.Request) bool {
 	if c.learns && q.Client == script.Victim {
 		c.learn(kind, outcome)
 	}
-	// The reply is a clear success, or it is ambiguous and counts only for a kind in c.ordinary. In
-	// later runs, c.ordinary comes from the profile, in which secrets are masked. So look up the kind
-	// with its secrets masked too.
+	// A clear success is always work. An ambiguous reply is work only if the request's kind is in
+	// c.ordinary. After the first run, c.ordinary comes from the profile, in which secrets are masked.
+	// So look up the kind with its secrets masked too.
 	return outcome == wire.Applied || c.ordinary[kind] || c.ordinary[c.secrets.String(kind)]
 }
 

@@ -1,8 +1,9 @@
 // Package tasks probes an application such as the workers of a queue or a scheduler. All of its
-// replicas work, and each task must run once.
+// replicas work, and each task should run once. If a fault interrupts a task, the declared delivery
+// says whether the task may run again (at least once) or may be lost (at most once).
 //
-// The user gives two patterns, which capture a task's ID from a line of output or a request: --task
-// matches when a task begins, and --done when it ends. Some further terms:
+// The user gives patterns that capture a task's ID from a line of output or a request: --task matches
+// when a task begins, and the optional --done when it ends. Some further terms:
 //
 //   - A claim consists of the requests with which a replica takes a task.
 //   - An acknowledgment consists of the requests with which a replica reports that a task is done.

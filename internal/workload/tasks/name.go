@@ -22,9 +22,9 @@ import (
 )
 
 // taskCall is the value of workload.Mechanism.Call in all mechanisms of this workload. That field
-// says what is blamed for a failure, which in other workloads can be the step in which the fault
-// began. Here that step proves little. For example, a partition that begins between tasks may do its
-// harm during a later claim.
+// says what is blamed for a failure. Other workloads can blame the step in which the fault began.
+// Here that step says little about the cause. For example, a partition that begins between tasks may
+// do its harm during a later claim.
 const taskCall = "task"
 
 // The constant "crashed" is the kind of fault that a mechanism blames if a replica was killed. By
@@ -60,18 +60,19 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	m := workload.Mechanism{Call: taskCall, Trigger: cmp.Or(kills[f.Effect], workload.TriggerOf(f, script.Stays)), Symptom: s.Kind}
 	if s.Lacks != "" && m.Trigger != workload.ServerBroken {
-		// s.Lacks is set only for a limitation. Unless the server broke its own guarantees, a
-		// limitation is something that the user's --delivery allows. For example, at-least-once
-		// allows an interrupted task to run twice. That is so for any fault, so blame no particular
-		// one.
+		// s.Lacks is set if the application has no means to prevent the symptom. Here the server has kept
+		// its guarantees, so the symptom is one that the user's --delivery allows. For example,
+		// at-least-once allows an interrupted task to run twice. That is so for any fault, so blame no
+		// particular one.
 		m.Trigger = workload.AnyFault
 	}
 	return m
 }
 
-// Grouping returns the rules by which failures are grouped into findings. If two probes show the same
-// symptom, the failure of one is listed under the finding of the simpler probe in two cases: the two
-// failures have the same mechanism, or the simpler probe's failure needed no fault at all.
+// Grouping returns the rules by which failures are grouped into findings. Suppose that two probes
+// show the same symptom. The failure of the more complex probe is listed under the finding of the
+// simpler one if both failures have the same mechanism. It is also listed there if the simpler
+// probe's failure needed no fault at all.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{
 		IDPerProbe:       true,

@@ -107,6 +107,9 @@ func Requests(m history.TaskProfile, step string) []string {
 // The proxies call that function to get the class of a request. It returns fault.ChosenRequests,
 // which is the class that sets off the fault, if the request has the kind that p.Point selects (see
 // Requests). Otherwise it returns fault.AllRequests, which here means no particular class.
+//
+// The class matters only in the steps Claim and Ack. In other steps p.Point selects no kind, and the
+// fault ignores the class.
 func chooseRequests(p script.Probe, secrets *redact.Redactor) func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: secrets, withReply: p.Point.Step == Claim}
 	all := Requests(p.Profile.Work.Tasks, p.Point.Step)
@@ -145,7 +148,8 @@ func measureRequests(m *history.TaskProfile, requests []wire.Request, runs []*wo
 }
 
 // closeRequests returns the kinds of requests that usually come near a task run in time, the nearest
-// kind first. There must be at least one task run.
+// kind first. It also returns the kinds that seem to fetch a task, however far they are from its task
+// run. There must be at least one task run.
 //
 // A request is close to a task run if both belong to the same replica, and distance(request, run) is
 // at least 0 and less than the parameter "reach". The function "distance" decides on which side of a
@@ -179,10 +183,11 @@ func closeRequests(requests []wire.Request, runs []*worklog.TaskRun, reach time.
 			}
 		}
 		slices.Sort(closest)
-		// A scheduler may fetch a task long before it runs the task. The fetch is then part of the
-		// claim, although it is not close to the task run. So return a kind at any distance if it
-		// looks like a fetch: the same request sometimes finds nothing (it then has the suffix
-		// foundNothing), and it finds something more than once for every two task runs.
+		// A scheduler may fetch a task long before it runs the task. The fetch is then part of the claim,
+		// although it is not close to the task run. So return a kind at any distance if it looks like a
+		// fetch, which takes two signs. First, the same request sometimes finds nothing, and then has the
+		// suffix foundNothing. Second, it often finds something: there are more than half as many such
+		// requests as task runs.
 		findsTasks := byKind[kind+foundNothing] != nil && len(alike) > len(runs)/2
 		// The usual distance is chosen so that two thirds of the task runs have a request of this
 		// kind at that distance or closer.

@@ -36,9 +36,10 @@ func (g *group) play() {
 	}
 }
 
-// The method steps plays the script of a probe other than the first run. It starts the replicas,
-// lets them take some tasks, and injects the fault, if the probe has one. It then tests that all
-// tasks finish. After a fault, it also tests that every replica still takes tasks.
+// The method steps plays the script of a probe other than the first run. It starts the replicas, lets
+// them take some tasks, and injects the fault, if the probe has one. It then gives all tasks time to
+// finish. After a fault, it also gives each replica that is meant to run a chance to take a task. The
+// checker judges the outcome.
 func (g *group) steps() {
 	if g.probe.Script == replica.Together {
 		g.StartHeld(func() bool { return true }, g.Replicas()...)
@@ -120,9 +121,9 @@ func (g *group) startOthers(every time.Duration) {
 	})
 }
 
-// nextTaker waits until any of the given replicas begins a task, and returns that replica. If no task
-// begins in the time that the checker allows, nextTaker stops the script and returns the first of the
-// replicas.
+// nextTaker waits until any of the given replicas begins a task, and returns that replica. It waits a
+// little longer than the checker allows for that. If no task begins, nextTaker stops the script and
+// returns the first of the replicas.
 func (g *group) nextTaker(replicas ...*replica.Replica) *replica.Replica {
 	since := g.Now()
 	if !g.Until(timing.Beyond(limits.TaskTimeout(g.Params())), g.Progressed(replicas...)) {
@@ -139,7 +140,8 @@ func (g *group) awaitTasks(n int) {
 }
 
 // awaitIdle waits until a short time has passed in which r has run no task, so that r has probably
-// acknowledged its last task. It gives up after a while, because a replica may always be busy.
+// acknowledged its last task. Without --done the ends of tasks are not seen, so it waits only until r
+// has begun no task for that time. It gives up after a while, because a replica may always be busy.
 func (g *group) awaitIdle(r *replica.Replica) {
 	m := g.probe.Profile.Work
 	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *worklog.TaskLog) bool {
@@ -221,9 +223,9 @@ func (g *group) disturbTask() {
 	if !StaysDown(*g.probe) {
 		g.Restart(victim)
 	}
-	// If m.Takeover is still 0, this run must measure how soon an interrupted task begins again.
-	// Without --ttl, the script's other waits are based on a guess at the lease, and may end before
-	// that happens. So wait until the victim's task ends or begins again.
+	// If m.Takeover is still 0, this is the run of MeasureCrash, which measures how soon an interrupted
+	// task begins again. Without --ttl, the script's other waits are based on a guess at the lease, and
+	// may end before that happens. So wait until the victim's task ends or begins again.
 	if m.Takeover == 0 && g.app.TTL == 0 {
 		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
 			t := l.Interrupted(victim.Index(), struck)
@@ -285,10 +287,10 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		if f.Target != fault.Store {
 			f.Target = victim.Index()
 		}
-		// If the fault kills the victim, keep the victim from being restarted while the fault lasts.
-		// A fault that waits for a request is an exception. The victim's process may exit normally
-		// before it sends that request, and must then be restarted, or the fault would never fire.
-		// Such a fault turns off the restarts itself when it fires; see replica.Replica.Crash.
+		// If the fault kills the victim, keep the victim from being restarted while the fault lasts. A
+		// fault that waits for a request is an exception. The victim's process may exit normally before
+		// it sends that request, and must then be restarted, or the fault would never fire. When such a
+		// fault fires, replica.Replica.Crash turns off the restarts.
 		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
@@ -305,8 +307,9 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 }
 
 // drain pauses the load, and waits until all tasks so far have finished or the replicas have had
-// enough time for them. It marks this period, called the drain, in the history. The checker counts a
-// task as lost if the task was known before the drain and is still unfinished after it.
+// enough time for them. This wait is called the drain, and its start and end are recorded in the
+// history. The checker counts a task as lost if the task was known before the drain and is still
+// unfinished after it.
 func (g *group) drain() {
 	// The drain normally ends after at most one timeout, which is slightly longer than the checker's
 	// limit for a task. But the timeout starts anew while the replicas work off a backlog, which
@@ -362,7 +365,7 @@ func (g *group) tryEachAlone() {
 			}
 		}
 		// A healthy replica may have got no task merely because the others are faster. So kill the
-		// replicas that have taken one, which leaves the next tasks to the rest. Kill each between
+		// replicas that have taken one, which leaves the next tasks to the rest. Try to kill each between
 		// tasks, so that no task is interrupted.
 		left = slices.DeleteFunc(left, func(r *replica.Replica) bool {
 			if !took(r) {

@@ -103,13 +103,15 @@ func FullTurn(lease time.Duration) time.Duration { return 2 * lease / 3 }
 // expires. The time spans several periods, so that the burst can go on after that.
 func Burst(period time.Duration) time.Duration { return 3 * period }
 
-// BlindBurst is like Burst, for a lock whose requests cannot be seen. Only chance finds a race in
-// such a lock, so the burst needs the time for thousands of grants.
+// BlindBurst is like Burst, for a lock whose requests cannot be seen. No fault can be aimed at those
+// requests to provoke a race. Only chance finds one, so the burst must be long enough for thousands
+// of grants.
 func BlindBurst(period time.Duration) time.Duration { return 20 * period }
 
-// BurstStall is a threshold for the total length of the host's stalls during a burst. If a burst had
-// few grants and the host stalled for longer than this, the host is blamed, and the probe does not
-// count as a pass. The parameter is the time limit of the burst.
+// BurstStall is a threshold for the total length of the host's stalls during a blind burst (see
+// BlindBurst). Such a burst needs many grants to find a race. If it had few, and the host stalled for
+// longer than this, the host is blamed, and the probe does not count as a pass. The parameter is the
+// time limit of the burst.
 func BurstStall(burst time.Duration) time.Duration { return burst / 2 }
 
 // ---- Libraries: short waits, which leave most of a lease for the next calls ----
@@ -208,9 +210,9 @@ func NextRenewals(renewEvery time.Duration) time.Duration { return 2 * renewEver
 
 // ---- Applications: waiting for replicas ----
 
-// FirstStart is how long a replica may need to start, as long as the application has not been
-// measured. It is generous, because some applications wait for a ttl or more before they first work.
-// It matters only for a long lease: the wait is never less than replica.FirstStartLimit.
+// FirstStart is how long a replica may need to start in the application's first run, before anything
+// has been measured. It is generous, because some applications wait for a ttl or more before they
+// first work. It matters only for a long lease: the wait is never less than replica.FirstStartLimit.
 func FirstStart(lease time.Duration) time.Duration { return 10 * lease }
 
 // Start is how long a replica may need from its start to its first request or work. It is twice the
@@ -283,8 +285,8 @@ func MinMeasuredLease(takeover time.Duration) time.Duration { return takeover / 
 // parts of the same renewal or poll.
 func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 
-// BeforeTimeout is how long after sending a request a client has surely not yet given up on it, given
-// the client's timeout for requests.
+// BeforeTimeout is a time well within a client's timeout for requests. A client that sent a request
+// less than this time ago has not yet given up on it.
 func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
 
 // ---- Scheduling probes, and telling the user how long they take ----
