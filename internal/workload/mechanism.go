@@ -15,9 +15,9 @@ import (
 // A Mechanism names the cause of a failure. It consists of the symptom, the call that is blamed, and
 // the kind of fault that is blamed. Mechanisms are compared with ==.
 //
-// Each finding has an ID, which begins with its mechanism as Kind formats it. A baseline lists the
-// accepted findings by their IDs. So after a mechanism is renamed, users' baselines no longer accept
-// its findings.
+// Each finding has an ID, which begins with the result of its mechanism's method Kind. A baseline
+// lists the accepted findings by their IDs. So after a mechanism is renamed, users' baselines no
+// longer accept its findings.
 type Mechanism struct {
 	// Call is what is blamed: a kind of call such as "release", the name of a step or a script, or one
 	// of the constants LockCall and ServerCall.
@@ -157,8 +157,8 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 	return Mechanism{Call: cmp.Or(p.Point.Step, p.Script), Trigger: TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
 }
 
-// Grouping says how a workload's failures are grouped into findings. It concerns only bugs. Here a
-// bug is a violation that would remain one whatever contract the subject declared.
+// Grouping says how a workload's failures are grouped into findings. Its rules apply only to bugs.
+// Here "bug" means a violation that the subject could not avoid by declaring another contract.
 type Grouping struct {
 	// IDPerProbe gives each probe that shows a bug a finding ID of its own. Without it, a bug gets the
 	// ID of a simpler probe if that probe shows the same mechanism.

@@ -102,7 +102,8 @@ func firstReturn(r *executor.Result, client int) history.Event {
 
 // takenUnseen reports whether the victim seems to have taken the lock without the proxy seeing it.
 // That is, the contender was told that the lock is held before the proxy had delivered any request
-// of the victim. A run with a violation does not count, because a bug in the lock may explain it.
+// of the victim. Requests that only set up or maintain a connection are ignored. The result is
+// false for a run with a violation, because a bug in the lock may explain the refusal.
 func takenUnseen(r *executor.Result) bool {
 	try := firstReturn(r, script.Contender)
 	return try.Held && r.Outcome.Status != executor.ProbeViolation && !slices.ContainsFunc(r.Requests, func(q wire.Request) bool {

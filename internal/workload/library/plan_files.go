@@ -17,10 +17,12 @@ func isPassive(op string) bool {
 }
 
 // hitsPassiveCalls reports whether faults with the effect e are injected at passive file calls (see
-// isPassive). A delay, an error and a pause are, because they can change what the client learns from
-// the call, or let that knowledge go out of date. Other faults are left out, because they would add
-// little to the probes of the calls that do change files. For example, a crash at a read leaves the
-// same files behind as a crash after the preceding write.
+// isPassive). That is so for a delay of the call, an error and a pause. These faults can change
+// what the client learns from the call, or let that knowledge go out of date.
+//
+// Other faults are left out, because they would add little to the probes of the calls that do
+// change files. For example, a crash at a read leaves the same files behind as a crash after the
+// preceding write.
 func hitsPassiveCalls(e fault.Effect) bool {
 	return e == fault.DelayRequest || e == fault.ErrorReply || e == fault.Pause
 }

@@ -128,10 +128,11 @@ func (e *planner) planSecondFaults() {
 }
 
 // planSecondFaultsOf plans the second faults for the parent p, given its run r. They are aimed at
-// the new requests that the victim sent after the first fault began.
+// requests that the victim sent after the first fault began, but only at those of a new kind.
 //
-// Each request has a key, which is normally its operation, such as GET. The map e.covered has the
-// keys at which faults are planned already. A request is new if its key is not in that map.
+// The kind of a request is its key, which is normally its operation, such as GET. The map e.covered
+// has the keys of the samples' requests, and of the requests that were already considered for a
+// second fault. A request is new if its key is not in that map.
 func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	step := p.FindStep()
 	span, _ := findStep(r, step.Name)

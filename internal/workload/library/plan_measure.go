@@ -142,9 +142,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 			measureLease(&m, r)
 		}
 	}
-	// If no takeover was seen but the lock reports a deadline, assume that the lease does expire, at
-	// that deadline or after the ttl, whichever is later. The lock then does not count as permanent
-	// below.
+	// Suppose that no takeover was seen, but the lock reports a deadline. The deadline says that the
+	// lease is meant to expire, so the lock must not count as permanent below. Assume a takeover at
+	// that deadline or after the ttl, whichever is later.
 	if m.Takeover == 0 && kind != history.Permanent && m.Deadline {
 		m.Takeover = max(ttl, m.Lease)
 	}
@@ -273,8 +273,9 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 	reports := slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpRenew && e.Background })
 	kept := !ok || time.Duration(next.At) > hold.To
 	// The lease counts as renewed if it is declared so, if the lock reported renewals, or if nobody
-	// took the lock over during the hold. The last case needs no sign of a renewal. What matters is
-	// that the lease does not expire while it is held, so scripts must not wait for that.
+	// took the lock over during the hold. In the last case, the lock may have sent no renewal at all.
+	// That makes no difference to the scripts: they only need to know that a held lease does not
+	// expire, so that they do not wait for its expiry.
 	if e.contract().Lease == history.Renewed || reports || kept {
 		m.Renewed = true
 		if every := e.interval(r, script.Victim, hold); every > 0 {

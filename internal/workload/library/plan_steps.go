@@ -113,9 +113,9 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.Select(e.lookUp); err != nil {
 		return nil, err
 	}
-	// Profile.Permanent means that the lock of a crashed holder was not freed. All other probes take
-	// that as given, and may pass. Only the probe that plays script.Crashed reports it as a problem,
-	// so run that probe even if the user has not selected it.
+	// Profile.Permanent is also set if the lock of a crashed holder should have been freed, but was
+	// not. Most probes take that as given, and may pass. Only the probe that plays script.Crashed
+	// reports it as a problem. So run that probe even if the user has not selected it.
 	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
 		x.SetOptional(false)
 	}
@@ -149,8 +149,9 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 	return runs, nil
 }
 
-// adoptSamples saves runs by counting some of e.samples as runs of planned probes. That is possible
-// because a sample plays the same script as the probe without a fault that has the script's name.
+// adoptSamples counts some of e.samples as runs of planned probes, so that fewer runs are needed.
+// That is possible because a sample plays a script without a fault, and so does the probe that has
+// the script's name.
 //
 // The parameter final lists the final samples, which are those made after the profile was complete.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
@@ -247,10 +248,10 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	for _, q := range points {
 		call.Ops = append(call.Ops, q.Op)
 	}
-	// Some steps mostly send requests that earlier sites have been probed at. These are the steps
-	// marked Secondary, and the steps that poll or renew and share their name with an earlier step.
-	// In such a step, probe an operation only if no earlier site sends it in the same kind of call
-	// (step.Call), such as an acquire or a release.
+	// Some steps mostly send requests that earlier sites already have probes for. That is true of a
+	// step that package script marks as Secondary. It is also true of a step that polls or renews, if
+	// an earlier step has the same name. In such a step, probe an operation only if no earlier site
+	// sends it in the same kind of call (step.Call), such as an acquire or a release.
 	onlyNew := step.Secondary || !first && step.Repeats
 	if e.Profile.Files && step.Name == script.StepAcquire {
 		// In an acquire on files, the operation is not enough to tell whether a call is new. For
@@ -327,8 +328,9 @@ func inEveryHold(p script.Probe) bool {
 // faultsAt yields the faults, each with a reaction, that are probed at the point q of the step. They
 // are those of step.Faults, except for:
 //
-//   - a fault that fires once the server has applied the request, if q got no reply;
-//   - a fault that forges the protocol's error for contention, if q cannot get that error;
+//   - a fault that fires after the server has applied the request, if q got no reply;
+//   - a fault that forges the error with which the server reports a conflict between clients, if q
+//     cannot get that error;
 //   - a fault that replies with an error, if q is a file call that always takes effect, such as close;
 //   - most faults at a file call that changes nothing; see hitsPassiveCalls.
 func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, script.Reaction] {

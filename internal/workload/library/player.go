@@ -69,8 +69,8 @@ type player struct {
 // acquires keeps track of the acquires of a probe. Each list is in the order in which its acquires
 // began.
 type acquires struct {
-	// locks has the names of the locks. The first is the one under test, and the second is for
-	// script.VerbAcquireOther.
+	// locks has the names of the locks. The first is the one under test. In a sequence, the second is
+	// for script.VerbAcquireOther. A few scripts add more; see startOn.
 	locks []string
 	// all has every acquire.
 	all []*executor.Acquisition

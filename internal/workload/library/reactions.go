@@ -15,7 +15,8 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// react plays the reaction to the current fault, and ends the fault.
+// react plays the reaction to the current fault, and ends the fault. If the player halts meanwhile,
+// the fault may remain armed, and the method play ends it later.
 func (p *player) react() {
 	switch p.fault.reaction {
 	case script.Stays, script.Leaves:
@@ -155,9 +156,9 @@ func (p *player) cutIn() {
 	}
 }
 
-// outlast plays the reaction Long. The fault lasts until the victim's lease has expired. If the lock
-// has a loss signal, the fault then lasts for up to another period, until the victim gets the
-// signal.
+// outlast plays the reaction Long. The fault lasts until the victim's lease has expired. If the
+// fault hits the victim, and the victim must get a loss signal, the fault then goes on until that
+// signal comes. That wait is limited to a little more than a period.
 //
 // The contender asks for the lock only after the expiry, in order to provoke a collision of IDs.
 // Some libraries take a holder's ID from a count of the attempts that its process has made. The

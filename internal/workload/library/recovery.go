@@ -188,8 +188,9 @@ func (p *player) handOn() {
 		p.release(where(own, holding)...)
 	}
 	p.awaitTakeover(next)
-	// If leases never expire, a failed release leaves the lock taken. That is no bug, because the
-	// holder got an error and can repeat the release. So let the victim repeat its release.
+	// The observer may still lack the lock because a release of the victim has failed, for example on
+	// a lock whose leases never expire. That is no bug, because the victim got an error and can
+	// repeat the release. So let it do that. OpRepeat does nothing unless a release has failed.
 	//
 	// Do so only if the victim has stopped sending requests for the lock (p.silent). A victim that
 	// still renews its lease has a bug, which the repeated release would hide.

@@ -231,8 +231,9 @@ const burstHold = 2 * time.Millisecond
 func (p *player) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
-	// An acquire may lose to the other clients for the whole burst, and then have to wait for one
-	// last call of each role. A call that takes longer than that counts as hanging.
+	// The other clients may keep an acquire from getting the lock for the whole burst. The acquire
+	// may then still have to wait for one last call of each role. A call that takes longer than all
+	// that counts as hanging.
 	timeout := limit + script.Roles*p.CallLimit(limits.NoFault)
 	var granted atomic.Int32
 	var hangs atomic.Bool

@@ -44,8 +44,8 @@ func (p *player) playSequence(s script.Sequence) {
 }
 
 // makeCalls makes the calls of s. If a call leaves the lock free while a client is waiting,
-// makeCalls waits until a waiter is granted the lock. After each call, the observer challenges all
-// leases.
+// makeCalls normally waits until a waiter is granted the lock; see awaitNext. After each call, the
+// observer challenges the leases that are not stale.
 //
 // The parameter "last" is either zero, or the step at which the probe's faults are aimed. If it is
 // not zero, makeCalls arms the faults before the final call of s, and records that call as this
@@ -109,7 +109,8 @@ func (p *player) makeCall(c script.Call) {
 		// the lease, so the probe could not tell whether the renewal works.
 		//
 		// Do not sleep if script.VerbBusy has come before (p.wasBusy). That verb delays another request
-		// of the victim during this call, and the delay would have to last through the sleep.
+		// of the victim, and the renewal is meant to run during the delay. The delay is short, and
+		// could be over before the sleep ends.
 		if p.fixed() && p.current(a) && !p.wasBusy {
 			p.sleep(timing.RenewalAge(p.Lease))
 		}

@@ -105,9 +105,9 @@ func (p *player) queryLeases() {
 		// leases are fixed. The script Hold is the run that measures whether they are fixed, so during
 		// that script p.fixed cannot be trusted yet.
 		mayMove := !p.fixed() || p.probe.Script == script.Hold
-		// Once the fault has fired, ask every holder regularly. Before the fault, ask regularly only
-		// if the lease has a deadline that may move. Without a query, the history would not show the
-		// new deadline.
+		// Once the fault has fired, query every holder regularly. Before the fault, only a lease whose
+		// deadline may move needs regular queries. Without them, the history would not show the new
+		// deadline.
 		regularly := p.first.fired() || s.Validity > 0 && mayMove
 		// The order in which acquires return may differ from the order of the grants in the store. For
 		// example, the store grants the victim the lock, and a fault delays the reply. The lease
@@ -117,8 +117,8 @@ func (p *player) queryLeases() {
 		late := p.first.fired() && s.Client == victim && slices.ContainsFunc(p.all, func(b *executor.Acquisition) bool {
 			return b.Status().Client != victim && b.Status().Granted > s.Asked
 		})
-		// Always ask a holder if another grant has followed its own, because the answer shows whether
-		// two clients believe that they have the lock.
+		// A holder is overtaken if another grant has followed its own. Always query such a holder,
+		// because the answer shows whether two clients believe that they have the lock.
 		overtaken := s.Granted < last || late
 		if overtaken || due && regularly {
 			a.Call(history.OpAsk)

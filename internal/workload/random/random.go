@@ -36,10 +36,10 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 	}
 	if scenario.Simulated(s.Backend) {
 		_, r.Counters.CPUTime = watch.Read(1)
-		// s.Seeded, below, reports whether drawing a scenario from the seed gives exactly s. A drawn
-		// scenario includes a variant, which the caller's s may lack. So use r.Scenario, to which the
-		// run has added the variant. For a live run keep s, because the run may have postponed the
-		// faults in r.Scenario, which then differs from what the seed gives.
+		// Below, s.Seeded reports whether the seed alone gives exactly s. A scenario that is drawn from
+		// the seed includes a variant, but the caller's s may lack one. So use r.Scenario, to which the
+		// run has added the variant. That would be wrong for a live run, which may postpone the faults
+		// in r.Scenario, so that it no longer matches the seed.
 		s = r.Scenario
 	}
 	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {

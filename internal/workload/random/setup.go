@@ -155,7 +155,8 @@ func (c controlRunner) fixedLease(ctx context.Context, bound time.Duration) erro
 	}
 	// If the library ignores the ttl, the second takeover needs as long as the first. If it uses the
 	// ttl, the second takeover needs twice as long. So wait one and a half times as long. A library
-	// that uses the ttl then shows no takeover, and second.takeover is 0.
+	// that uses the ttl then shows no takeover. second.takeover is 0 in that case, which is within
+	// the bound, so the result is nil.
 	second, err := c.run(ctx, 2*ttl, 0, first.takeover*3/2)
 	if err != nil || second.takeover <= bound {
 		return err

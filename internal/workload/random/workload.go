@@ -44,8 +44,8 @@ type generator struct {
 }
 
 // A worker draws and makes the calls of one goroutine of a client. The worker's methods run on that
-// goroutine, so the client's faults affect them. The methods read the client's clock, and are
-// paused and killed with the client.
+// goroutine, so they are paused and killed with the client. w.rt.Now reads the client's clock,
+// which a fault may make wrong, whereas w.Now returns true time.
 type worker struct {
 	*generator
 	ctx      context.Context    // ends with the client's process
@@ -316,8 +316,9 @@ func (w *worker) downgrade(g *call.Grant, i int, o subject.Options) {
 	}
 }
 
-// abandon stops using the grant g without releasing it in time, so that another client has to take
-// the lock over. The holder must already know that the lease has ended (see worker.ended).
+// abandon stops using the grant g, and leaves it to another client to take the lock over. The lease
+// is not released, except by an external subject, which releases it late. The holder must already
+// know that the lease has ended (see worker.ended).
 func (w *worker) abandon(g *call.Grant) {
 	if !w.external {
 		w.do(call.Invocation{Op: history.OpExpire, Grant: g})
