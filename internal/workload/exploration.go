@@ -101,8 +101,8 @@ type Explorer interface {
 	Workers(at executor.Placement) int
 	// RampUp lets many probes start at once. Without RampUp, the number of running probes grows
 	// gradually, so as not to overload the host. A workload calls RampUp if that caution is not
-	// needed: its probes put little load on the host, or its [Player], which plays the probes,
-	// itself delays them while the host is busy (see Player.Isolated).
+	// needed. For example, its probes may put little load on the host. Or its [Player] may already
+	// hold probes back while the host is busy; see Player.Isolated.
 	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)

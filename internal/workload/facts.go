@@ -78,9 +78,11 @@ type NotTested struct {
 type Call struct {
 	// Step is the name of the step, as in the names of probes.
 	Step string `json:"step"`
-	// Ops has the operation of each request, such as GET or SET, in the order of sending. A probe
-	// names the request that its fault hits by a number that counts from 1 (script.Point.Index), so
-	// the number of Ops[i] is i+1.
+	// Ops has the operations of the requests, such as GET or SET.
+	//
+	// For a library, Ops has one element for each request, in the order of sending. A probe numbers
+	// the requests from 1 (script.Point.Index), so Ops[i] is its request i+1. For an application, Ops
+	// is only a summary, in which one element may stand for many requests.
 	Ops []string `json:"ops"`
 	// Site says, among other things, which kind of call the victim makes in the step. It is zero
 	// unless the subject is a library.

@@ -109,13 +109,13 @@ func ParseRenewal(text string) (r Renewal, err error) {
 }
 
 const (
-	// defaultDivisor gives the default renewal interval, a third of the ttl. That leaves time for
-	// two more attempts if a renewal fails.
+	// defaultDivisor gives the default renewal interval, a third of the ttl. If a renewal fails, the
+	// lease then has two thirds of the ttl left for further attempts.
 	defaultDivisor = 3
-	// frequentDivisor gives the renewal interval that is tried if the default does not meet the
-	// needs. Renewing even more often would gain little. An outage may begin just before a renewal,
-	// when the lease has the ttl minus one interval left, so a holder cannot be sure to survive a
-	// longer outage than that. With this divisor, that is already 90% of the ttl.
+	// frequentDivisor gives the renewal interval that is tried if the default does not meet the needs.
+	// Renewing even more often would gain little. If an outage begins just before a renewal, the lease
+	// has the ttl minus one interval left. That is the longest outage that a holder can be sure to
+	// survive. With this divisor, it is already 90% of the ttl.
 	frequentDivisor = 10
 	// minRoundTrips is the least number of round trips to the server that must fit into the first
 	// ttl that Tune tries, so that the lock can work on a slow network.
@@ -307,8 +307,9 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 			return err
 		}
 		defer end()
-		// The rounds also try a skew between the clients' wall clocks. If a skew has cost a holder
-		// its lock or caused an overlap, run extra rounds to find the smallest skew that does so.
+		// The search takes searchRounds rounds. They also test a skew, which is a difference between the
+		// clients' wall clocks. If a skew has cost a holder its lock or caused an overlap, run up to
+		// skewRounds rounds in all, to narrow down how much skew is harmless.
 		for round := 0; err == nil && (round < searchRounds || set.skew.failed > 0 && round < skewRounds); round++ {
 			target.progress("ttl %s, round %d", s.TTL, round+1)
 			err = s.runRound(set, s.searchTrials(set, round, need))
@@ -426,10 +427,10 @@ func (m series) checkTTL(t Target) error {
 }
 
 // predict estimates the value that a figure, such as the failover time, would have with the given
-// ttl. It interpolates linearly between the measured settings on either side of the ttl, or
-// extrapolates from the nearest two. If there is only one setting, it takes the figure to be
-// proportional to the ttl. It returns -1 if the figure is unknown for one of the settings on which
-// the estimate rests.
+// ttl. It draws a straight line through two measured settings. These are normally the ones on either
+// side of the ttl or, outside the measured range, the nearest two. If there is only one setting, it
+// takes the figure to be proportional to the ttl. It returns -1 if the figure is unknown for one of
+// the settings on which the estimate rests.
 func (m series) predict(ttl time.Duration, figure func(*setting) time.Duration) time.Duration {
 	i, _ := slices.BinarySearchFunc(m, &setting{ttl: ttl}, byTTL)
 	i = min(max(i, 1), len(m)-1)

@@ -6,7 +6,8 @@
 // package interprets the replicas' lines of output and their requests, and decides when replicas
 // start and faults begin. The checker (package linearizability) judges the history afterwards.
 //
-// A unit of work is a line of output, or a request, that matches the user's --work pattern. "The
+// A unit of work is a line of output, or a request, that matches the user's --work pattern. (On
+// Kubernetes the pattern is optional. Without it, most writes to the API server count as work.) "The
 // lock's requests" are the requests that take, renew, poll or release the lock, as opposed to those
 // that do the application's work. "The first run" is the run with which the test of an application
 // begins. It has no fault, and measures the profile (history.Profile) from which all later probes

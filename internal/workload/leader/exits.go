@@ -3,11 +3,11 @@ package leader
 // This file decides whether a replica that has exited with an error did so only because another
 // replica held the lock.
 //
-// Such an exit is normally a violation if no fault came before it. But some correct applications do
-// not wait for a lock that is held, and exit with an error instead, as "flock --nonblock" does. The
-// functions here recognize these applications from their exits and their requests. The answer is
-// stored in history.Work.FailsIfHeld, and makes the checker excuse a replica that fails before it has
-// worked.
+// An exit with an error is normally a violation if no fault came before it. But some correct
+// applications do not wait for a lock that is held, and exit with an error instead, as "flock
+// --nonblock" does. The functions here recognize these applications from their exits and their
+// requests. The answer is stored in history.Work.FailsIfHeld, and makes the checker excuse a replica
+// that fails before it has worked.
 
 import (
 	"cmp"
@@ -132,8 +132,8 @@ func (c *classifier) failedOtherwise(l *lifetime, requests []wire.Request) bool 
 // is the case if l never worked, its requests show no other cause, and a possible holder ran at the
 // same time as l.
 func (c *classifier) heldOut(l *lifetime, all []*lifetime, requests []wire.Request) bool {
-	// A possible holder is a process that has not failed, and that has worked or is still running and
-	// so may yet work.
+	// A possible holder ran at the same time as l, and has not failed. It must also have worked,
+	// unless it is still running and so may yet work.
 	holds := func(o *lifetime) bool {
 		works := o.firstWork > 0 || o.exit.At == 0
 		return works && !o.failed() && l.overlaps(o)

@@ -28,7 +28,7 @@ import (
 //
 //   - a history.OpRequest for each of the lock's requests that reached the server;
 //   - a history.OpClaim with TTL 0 for each release;
-//   - a history.OpClaim for each other write of the lock's Kubernetes Lease, unless it was refused.
+//   - a history.OpClaim for any other write of the lock's Kubernetes Lease, unless it was refused.
 //
 // An OpClaim says that a replica has taken the lock for the event's TTL, or has left it free. It has
 // nothing to do with the claim of a task.
@@ -145,9 +145,9 @@ type releaseFinder struct {
 	held map[process][]wire.Hold
 }
 
-// isRelease reports whether q has released the lock. It has if it deletes the lock's record, or if
-// it gives up a native lock and leaves its process with no entry in f.held. isRelease updates
-// f.held, so it must be called for every request, in the order of the log.
+// isRelease reports whether q has released the lock. There are two ways to do so. Either q deletes
+// the lock's record, or q gives up the last native lock that f.held lists for its process. isRelease
+// updates f.held, so it must be called for every request, in the order of the log.
 func (f *releaseFinder) isRelease(q wire.Request) bool {
 	if q.TookEffect() == 0 {
 		return false

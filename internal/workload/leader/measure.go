@@ -215,7 +215,8 @@ var lockFunction = regexp.MustCompile(`(?i)\b(pg_\w*advisory_|pg_locks\b|(GET|RE
 func (c *classifier) lockPattern(requests, polls []wire.Request) string {
 	switch {
 	case len(requests) > 0 && requests[0].File:
-		// A lock may consist of several files, so no single name covers its system calls.
+		// The lock is kept in files, so its requests are file calls. It may use several files, so no
+		// single name is sure to match all of those calls.
 		return ""
 	case slices.ContainsFunc(requests, func(q wire.Request) bool { return leaseWrite.MatchString(q.Text) }):
 		// The application writes Kubernetes Leases, so match all requests on Leases.

@@ -43,7 +43,8 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	}
 	p := *r.Scenario.Probe
 	// The measurement includes a run in which the leader simply crashes. alwaysStuck is true if nobody
-	// works in this probe, and no standby took over in that run either.
+	// works in this probe, and no standby took over in that run either (Permanent). If Takeover is 0,
+	// no takeover has been measured yet, as in that run itself.
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	// Many different faults lead to each of these failures, and all of them show the same problem of
 	// the lock. So blame the lock as a whole, and not the fault of this probe.
@@ -72,9 +73,10 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
-			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a bug
-			// that a partition shows, for example, were listed under that finding, the user would overlook
-			// it. So list m there only if m is "orphaned" too.
+			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a
+			// bug that a partition shows, for example, were listed under that finding, the user would
+			// overlook it. So list m there only if m is "orphaned" too. The exception is an m that blames
+			// the lock as a whole (General), which may be listed under any finding.
 			return m.Trigger == orphaned
 		}
 		return m.SameCall(simpler)

@@ -281,9 +281,9 @@ func (e *planner) noteLease(calm *executor.Result) {
 	}
 }
 
-// statesEveryLease reports whether each unit of the victim's work follows a request that states the
-// length of a lease, with no other request of the victim in between. The checker can then tell from
-// the requests alone when each of those leases ends.
+// statesEveryLease reports whether the requests alone tell the checker when each of the victim's
+// leases ends. For each unit of the victim's work, it looks at the victim's latest lock request
+// before that unit. The result is true if that request always states the length of a lease.
 func statesEveryLease(h history.Events) bool {
 	stated := false
 	for _, e := range h {

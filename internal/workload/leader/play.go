@@ -66,7 +66,7 @@ func Params(s scenario.Scenario) history.Params {
 // probe's script; replica.Group says how a script deals with errors.
 type group struct {
 	*replica.Group
-	// app is the application. Any secrets in it, such as passwords, are not masked.
+	// app is the application under test, as the user has described it.
 	app *subjects.Application
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
@@ -148,7 +148,9 @@ func (g *group) addLeases(r *executor.Result) error {
 	// a run in which the host stalled for long. A stall can let a lease expire, and then the work
 	// changes hands even if there is a leader.
 	steady := r.Counters.Stalled < limits.LongStall(g.lease)
-	// The first run is examined even if it stalled, because all later probes depend on that run.
+	// The first run is examined even if it stalled. If turns went unnoticed there, the checker could
+	// report two leaders, and that false violation would end the whole test (see replica.Measure). A
+	// mistaken set-up error does less harm, because it does not blame the lock.
 	turns := (steady || g.Measures()) && takesTurns(r.History, r.Requests)
 	// In a run with a fault there is a second sign of taking turns: while the fault held the victim up,
 	// another replica did just the units of work that the victim missed. See fillsIn.

@@ -37,9 +37,9 @@ const (
 var classIndex = map[fault.Class]int{fault.LockRequests: 1, fault.AllRequests: 2, fault.WorkRequests: 3}
 
 // Probes returns the probes whose fault begins while the replicas are running, in the steps Leader,
-// Standby and replica.Server. They cover every effect that can be injected with a real server.
-// Probes with simpler faults come first. "work" comes from the application's profile, and "lease" is
-// the length of the application's lease.
+// Standby and replica.Server. It considers every effect that can be injected with a real server, and
+// probesOf decides which probes the effect gets. Probes with simpler faults come first. "work" comes
+// from the application's profile, and "lease" is the length of the application's lease.
 func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	// These three effects go first, because their findings are the easiest to understand.
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
@@ -76,8 +76,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 		})
 	}
 	info := faulttable.Describe(f.Effect)
-	// Add the probes in which the fault is aimed at no request, and begins at once. script.Stays is the
-	// default reaction. A fault that breaks connections is brief by default, so it gets a second probe,
+	// Add the probes in which the fault is aimed at no request, and begins at once. The effect gets
+	// one with the default reaction, script.Stays, unless it needs a request or reply to act on
+	// (OnMessage). A fault that breaks connections is brief by default, so it gets a second probe,
 	// with script.Long, in which it lasts. A pause gets a second probe in which the paused victim is
 	// sent SIGTERM.
 	if !info.OnMessage() {
@@ -113,8 +114,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 }
 
 // StartProbes returns the probes of the step Starting. Each element of the parameter "requests" aims
-// a fault at one of the lock's requests that a replica sends when it starts. The parameter "job" says
-// whether the application is a job.
+// a fault at one of the lock's requests. For a service, these are the requests before its first unit
+// of work. For a job, they include the later ones too. The parameter "job" says whether the
+// application is a job.
 func StartProbes(requests []fault.Trigger, job bool) (probes []script.Probe) {
 	add := func(index int, e fault.Effect, t fault.Trigger, r script.Reaction) {
 		f := fault.Fault{Effect: e, Target: script.Victim, Trigger: t}

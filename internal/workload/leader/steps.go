@@ -77,8 +77,9 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	return standbys
 }
 
-// watch keeps the replicas running after a fault has ended, for long enough that any harm shows in
-// the history. The arguments are the replicas that the fault has hit.
+// watch keeps the replicas running for long enough that any harm shows in the history. If the probe
+// has a fault, watch is called after the fault has ended. The arguments are the replicas that were
+// hit, if any.
 func (g *group) watch(hit ...*replica.Replica) {
 	since := g.Now()
 	m := g.probe.Profile

@@ -30,7 +30,8 @@ type classifier struct {
 
 // withoutFalseWork removes from h the units of work that have turned out not to be work. The method
 // modifies h, and returns the shortened history. A unit is removed in two cases:
-//   - Its request was part of a transaction that was later rolled back.
+//   - Its request was part of a transaction that was later rolled back. The outcome of the
+//     request has then changed to wire.Refused.
 //   - Its request is one of the lock's requests. In the first run such a request can be taken for
 //     work, because only the end of that run shows which requests are the lock's.
 func (c *classifier) withoutFalseWork(h history.Events, requests []wire.Request) history.Events {

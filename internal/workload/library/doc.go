@@ -6,7 +6,8 @@
 // Playing a probe means making the clients' calls and injecting the faults. That code judges
 // nothing: package linearizability later finds in the history whatever the probe has provoked.
 //
-// A probe has three clients, each with a role:
+// Three clients of a probe have a role. (The probe of a semaphore has extra clients, which only take
+// up its spare permits; see player.fill.) The roles are:
 //
 //   - The victim is the client under test. A fault hits either the victim or the store.
 //   - The contender competes with the victim for the lock. The contender's acquire is called the

@@ -41,10 +41,10 @@ func (Workload) Grouping() workload.Grouping {
 	}}
 }
 
-// lockMechanism returns the mechanism of a symptom that workload.ByContract does not explain by the
-// subject's kind of lock. By default, it blames the call in which the fault began, and the kind of
-// that fault. Some bugs show in many different probes, and would get many names that way. The cases
-// of the switch give each such bug a single name.
+// lockMechanism returns the mechanism of a symptom for which workload.ByContract has none. By
+// default, it blames the call in which the fault began, and the kind of that fault. Some bugs show
+// in many different probes, and would get many names that way. The cases of the switch give each
+// such bug a single name.
 func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	p := r.Scenario.Probe
 	m := workload.Mechanism{Call: string(p.FindStep().Call), Trigger: workload.TriggerOf(p.Fault, p.Reaction), Symptom: s.Kind}
@@ -62,9 +62,9 @@ func lockMechanism(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.CallHangs && s.Client != script.Victim && m.Trigger != workload.ServerDown:
-		// A call hangs, although the fault has hit neither its client nor the server. So the call
-		// probably waits for something that the library has failed to free, and the lock as a whole is
-		// blamed.
+		// A call hangs, although its client is not the victim and the fault is no outage of the server.
+		// So the call probably waits for something that the library has failed to free, and the lock as
+		// a whole is blamed.
 		m.Call = workload.LockCall
 		m.Trigger = workload.AnyFault
 	case s.Kind == verdict.Blocked:
@@ -130,11 +130,10 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 	return step.Step
 }
 
-// followsLateRelease reports whether a late release came before the time "at", and during the
-// exclusive hold that is current at that time. A late release is the successful release of an earlier
-// lease that had already expired. For example, the lease of c0 expires, c1 is granted the lock, and
-// then c0 releases. The result is true for any later time, until c1 releases or there is another
-// exclusive grant.
+// followsLateRelease reports whether the current exclusive hold has seen a late release by the time
+// "at". A late release is a successful release of an earlier lease, which had already expired. For
+// example, the lease of c0 expires, c1 is granted the lock, and then c0 releases. The result is true
+// for any later time, until c1 releases or there is another exclusive grant.
 func followsLateRelease(h history.Events, at time.Duration) bool {
 	var last history.Event      // the latest exclusive grant, unless it was released
 	expired := map[int64]bool{} // the IDs of the grants whose leases have expired

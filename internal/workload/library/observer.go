@@ -98,9 +98,10 @@ func (p *player) acquireFor(limit time.Duration) {
 	p.release(a)
 }
 
-// awaitSilence waits until the victim has stopped sending requests for the first lock. It gives up
-// after p.Silence, which is how long the checker lets such requests go on. A library that goes on
-// renewing or polling after its release has leaked a background thread.
+// awaitSilence waits until the victim has stopped sending requests for the first lock. The checker
+// lets such requests go on for p.Silence, so awaitSilence waits somewhat longer than that before it
+// gives up. A library that goes on renewing or polling after its release has leaked a background
+// thread.
 func (p *player) awaitSilence() {
 	p.sleep(p.gap())
 	p.await(timing.Beyond(p.Silence), p.silent)

@@ -1,10 +1,10 @@
 package library
 
 // This file has the stages in which a library is explored. The lock is measured first
-// (plan_measure.go). Its scripts are then run without faults, and every fault is planned at every
-// request that they send (plan_steps.go). The results of those probes lead to follow-ups
-// (plan_followup.go). A follow-up repeats a probe, called its parent, and adds a continuation or a
-// second fault.
+// (plan_measure.go). Its scripts are then run without faults, to see which requests they send, and
+// faults are planned at those requests (plan_steps.go). The results of those probes lead to
+// follow-ups (plan_followup.go). A follow-up repeats a probe, called its parent, and adds a
+// continuation or a second fault.
 
 import (
 	"context"
@@ -115,9 +115,9 @@ func (e *planner) explore(ctx context.Context) error {
 	return nil
 }
 
-// startOver forgets the plan and all that the planner has learned, and stops the sharing of
-// processes. From now on each process has only one client at a time, although it may still serve one
-// probe after another (executor.Reused).
+// startOver empties the plan, clears the planner's own fields, and stops the sharing of processes.
+// From now on each process has only one client at a time, although it may still serve one probe
+// after another (executor.Reused).
 func (e *planner) startOver() {
 	e.Reset()
 	e.Placement = executor.Reused
