@@ -116,7 +116,7 @@ func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 
 // its waits from these limits, and the checker judges the probe's history against them.
 type Timing struct {
 	// Period is how long the lock may stay with a holder that has gone: the ttl, or the measured
-	// time of a takeover if that is longer. Most other limits are multiples of Period.
+	// time of a takeover if that is longer. Most other limits grow with Period.
 	Period time.Duration
 	// Lease is the assumed length of one lease. For a lock that does not renew by itself, it is the
 	// measured length, if there is one. Otherwise it equals Period.
@@ -165,16 +165,18 @@ func NewTiming(m history.Profile, ttl time.Duration) Timing {
 	// A takeover may take one and a half times as long as usual, because servers expire leases late.
 	t.Expiry = 3*t.Period/2 + notice
 
-	// Keep Release and WakeUp well below the length of a lease, so that an expiry cannot hide a
-	// bug. For example, c0's release frees nothing, and c1 gets the lock only when c0's lease
-	// expires. With a limit as long as the lease, c1 would seem to have got the lock in time.
+	// Release and WakeUp should be well below the length of a lease, so that an expiry cannot hide
+	// a bug. For example, c0's release frees nothing, and c1 gets the lock only when c0's lease
+	// expires. With a limit as long as the lease, c1 would seem to have got the lock in time. So
+	// WakeUp counts the polling interval only up to a quarter of a takeover. A lock with a very
+	// slow hand-off can still get a WakeUp that is longer than its lease.
 	t.Release = t.Period / 4
 	t.WakeUp = t.Release + slowHandOff + min(m.PollEvery, m.Takeover/4).D()
 
-	// Unblock allows the time for a release and a wake-up, but normally at most ShortestLease. With
-	// a longer limit, a waiter that had to wait for an expiry would seem to be in time. The
-	// exception is a waiter that is slow to notice a free lock: it may take t.Release+notice, even
-	// if that is more than ShortestLease.
+	// Unblock allows the time for a release and a wake-up, up to a cap. The cap is normally
+	// ShortestLease. With a higher cap, a waiter that had to wait for an expiry would seem to be in
+	// time. But a waiter that is slow to notice a free lock may need longer even without an expiry.
+	// So the cap is never less than t.Release+notice.
 	t.Unblock = min(t.Release+t.WakeUp, max(t.ShortestLease, t.Release+notice))
 
 	// A client may retry a release for a while, but that is pointless once the lease has expired.

@@ -99,10 +99,10 @@ func (p *programState) resume() {
 	p.stopped = nil
 }
 
-// clockError returns nil if a fault is known to be able to offset the wall clock of the client's
-// program. Otherwise it returns an error that says why not, and that wraps errors.ErrUnsupported.
-// The first call for a subject may start an extra process of the program, to test whether
-// libfaketime works for it.
+// clockError says whether a fault can offset the wall clock of the client's program. It returns nil
+// if so, and otherwise an error that gives the reason and wraps errors.ErrUnsupported. The first
+// call for a subject may start an extra process of the program, to test whether libfaketime works
+// for it.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err

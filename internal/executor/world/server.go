@@ -104,8 +104,10 @@ func errNeedsStore(s scenario.Scenario) error {
 }
 
 // rawStore returns the given store as a subject.RawStore, which adds unconditional writes to
-// lock.Store. It returns an error if the subject needs a kind of write that the store lacks. If the
-// backend has no Store, the caller passes nil.
+// lock.Store. It returns an error if the subject needs a kind of write that the store lacks.
+//
+// The given store is nil if the backend has no Store, or if the subject is a program or an
+// application. Only a subject that opens its own connections can do without a Store.
 func rawStore(s scenario.Scenario, tested subjects.Subject, store lock.Store) (subject.RawStore, error) {
 	if store == nil {
 		if !tested.RealServer {

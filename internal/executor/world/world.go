@@ -99,8 +99,9 @@ const (
 
 // A Client is the code that runs on a Machine and uses the lock.
 type Client interface {
-	// Run is the client's main function. It is called on a goroutine of the machine's runtime. ctx
-	// ends when the machine does.
+	// Run is the client's main function. It is called on a goroutine of the machine's runtime. In
+	// the live world, ctx ends when the machine does. In the simulator, ctx never ends, because a
+	// crash stops the client's goroutines directly.
 	Run(ctx context.Context)
 	// Crash is called just before a fault ends the machine.
 	Crash()
@@ -112,8 +113,8 @@ type Machine interface {
 	// Env returns the environment in which the subject runs. The caller must still set the fields
 	// through which the subject reports to the executor, such as Observe and Fail.
 	Env() subject.Env
-	// Open creates the subject's Locker for this client. If the subject is a program, Open starts
-	// the program, which then ends with the machine.
+	// Open creates the subject's Locker for this client. If the subject is a program, Open starts a
+	// process that ends with the machine, or joins a shared process (see pool.go).
 	Open(subject.Env) (subject.Locker, error)
 	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. The
 	// argument "stream" names what is being chosen. Each stream is a separate sequence, so that one
@@ -130,8 +131,11 @@ type Machine interface {
 	// lies ahead.
 	Watch(l subject.Lease, poll func() bool, nextExpiry func() (time.Duration, bool)) Watch
 	// ReachedAt returns the true time, rounded down, at which the client's clock first showed the
-	// given local time. It returns false if the clock has not got that far yet. The second argument
-	// is the current true time.
+	// given local time. It returns false if the clock has not got that far by "now", the current
+	// true time.
+	//
+	// The simulator just returns "now" as the time. That is exact for the deadline of a lease,
+	// because the simulator polls the lease at that very instant.
 	ReachedAt(local, now time.Duration) (at time.Duration, ok bool)
 	// TrueAt converts a past reading of the client's clock, such as a timestamp that a program has
 	// reported, to true time.
@@ -155,7 +159,8 @@ type Watch struct {
 	// Rearm must be called when a lease that had expired becomes valid again, for example because a
 	// late renewal has succeeded. Its argument is the new expiry, in local time.
 	Rearm func(until time.Duration)
-	// Stop ends the polling. It is called after the lease has been released.
+	// Stop cancels the poll that is planned for the lease's deadline. It is called when the release
+	// of the lease begins.
 	Stop func()
 }
 

@@ -63,7 +63,8 @@ type AcquireConfig struct {
 	// Samples is the number of samples to take for each cell. Zero means DefaultSamples.
 	Samples int
 	// Duration is the time after which a cell ends even if it has fewer samples. Zero means
-	// DefaultAcquireDuration.
+	// DefaultAcquireDuration. Under a recurring partition, a cell may last longer, so that it
+	// covers the time from one partition to the next.
 	Duration time.Duration
 }
 
@@ -377,8 +378,8 @@ type turn struct {
 // a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
 // Preparing a turn may take an acquire and release, which can be slow. So the method stops after
-// half of a.duration, unless the user has set a rate. It may then return fewer turns, but never
-// fewer than two.
+// half of a.duration, and returns the turns that it has by then. It always prepares at least two.
+// If the user has set a rate, it prepares all turns, however long that takes.
 func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
 	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {

@@ -205,9 +205,9 @@ func (t *tuner) noteLimits(s *setting) {
 		tallies = append(tallies, &s.outages[i].tally)
 		skipped = append(skipped, s.outages[i].skipped)
 	}
-	// The cell shows the longest outage that the lock itself survives. A Use, such as a leader
-	// election, may survive only a shorter one, for example because it stops its work before the
-	// lease ends. s.reserve() is the difference. Tell the user about it.
+	// For each kind of outage, the cell shows the longest one that the lock itself survives. A Use,
+	// such as a leader election, may survive only a shorter one, for example because it stops its
+	// work before the lease ends. s.reserve() is the difference. Tell the user about it.
 	if s == t.marked && s.reserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
 		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))

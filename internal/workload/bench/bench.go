@@ -134,7 +134,7 @@ func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play
 }
 
 // finish stops the server, and returns the completed result with the given answer. The result is
-// marked as failed if two clients held a lock at once.
+// marked as failed if Cell.Overlaps shows for any cell that two clients held a lock at once.
 //
 // err is the error that ended the measurements early, or nil. After an error the result is marked
 // as incomplete. finish returns err too, unless ctx has ended.

@@ -48,8 +48,9 @@ type FailoverConfig struct {
 	// Samples is the number of failovers to time for each cell. Zero means DefaultSamples, or
 	// DefaultApplicationSamples for an application.
 	Samples int
-	// Duration is the time after which a cell ends even if it has fewer samples. Zero means
-	// DefaultFailoverTTLs times the ttl.
+	// Duration is the time after which a cell begins no further batch, even if it has fewer
+	// samples. Zero means DefaultFailoverTTLs times the ttl. Under a recurring partition, a cell
+	// may go on for longer, because it needs PartitionPeriod batches.
 	Duration time.Duration
 	// Parallel is the number of locks that the holder has when it fails. Each lock gives one
 	// sample. Zero means a number that suits the speed of the server.
@@ -235,8 +236,9 @@ func (s *session) parallel(limit int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// Estimate that each lock, with its holder and its waiter, keeps the server busy for as long as
-	// two acquires and two releases in every renewal interval. Return how many such locks fit.
+	// The variable "cycle" is the time of one acquire and release. Estimate that the holder and the
+	// waiter of one lock cost the server 2*cycle in every renewal interval. Return how many such
+	// locks fit into that interval.
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
 }
 

@@ -359,8 +359,9 @@ func (s *session) runRound(set *setting, trials []trial) error {
 }
 
 // survival reports whether the given client keeps its locks through an outage of kind o and length
-// d. The outage begins just as the client is about to send a renewal. That is the worst moment,
-// because the lease is then closest to its expiry. The caller must end the batch.
+// d. The outage begins just as the client is about to send a renewal, if that can be arranged (see
+// batch.beginAtRequest). That is normally the worst moment, because the lease is then closest to
+// its expiry. The caller must end the batch.
 func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batch, survived bool, err error) {
 	b, err = s.newBatch(client, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {
@@ -382,9 +383,9 @@ func (s *session) survival(client int, o fault.Effect, d time.Duration) (b *batc
 }
 
 // cutOff tests whether a holder that is cut off from the server gives up its locks in time. It
-// partitions the holder until the waiter has each lock, and then asks the holder whether it still
-// holds that lock. If the holder says yes, the history shows an overlap. The caller must end the
-// batch.
+// partitions the holder, and waits up to two ttls for the waiter to get the locks. As soon as the
+// waiter has a lock, cutOff asks the holder whether it still holds that lock. If the holder says
+// yes, the history shows an overlap. The caller must end the batch.
 func (s *session) cutOff() (*batch, error) {
 	b, err := s.newBatch(cutOffHolder, commonWaiter, survivalLocks, s.callLimit())
 	if err != nil {

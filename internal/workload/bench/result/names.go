@@ -12,6 +12,7 @@ const (
 	// HandOffName is the time from the call of a release to the grant to a client that was waiting.
 	HandOffName = "hand-off"
 	// FailoverName is the time from a holder's failure to the grant to a client that was waiting.
+	// For an application, it is how long the failure interrupted the work or a task.
 	FailoverName = "failover"
 )
 
@@ -39,8 +40,9 @@ const (
 	// FailsOverName is the failover time that the advice states: the slowest measured failover plus
 	// a safety margin.
 	FailsOverName = "fails over within"
-	// SurvivesName is the length of outage that the advice states: the longest outage through which
-	// a holder kept its lock, minus a safety margin.
+	// SurvivesName is the length of outage that the advice says a holder survives. It is the least
+	// of the metrics that OutageName names, minus a safety margin. It is shorter still if the
+	// advice covers a way to run the lock that survives less, such as a leader election.
 	SurvivesName = "survives"
 	// SlowestName is the time of the slowest measured failover, without a margin.
 	SlowestName = "slowest failover"

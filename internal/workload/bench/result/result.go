@@ -69,8 +69,9 @@ type Result struct {
 	// was interrupted, a cell has too few samples for a median, or mutual exclusion could not be
 	// checked.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Failed reports that two clients held a lock at once or, in a Tune result, that no setting can
-	// be advised.
+	// Failed reports that a cell has Overlaps, which means that two clients held a lock at once. A
+	// Tune result has also failed if no setting can be advised. But if the reason is an overloaded
+	// host, or that outages cannot be injected, the result is Incomplete instead.
 	Failed bool `json:"failed,omitempty"`
 }
 
@@ -106,6 +107,7 @@ type Cell struct {
 	// Distributions summarizes the measured times. It has at most one element.
 	Distributions []Distribution `json:"distributions,omitempty"`
 	// Overlaps is the number of times that two clients held a lock at once during the measurement.
+	// In a Tune result, it counts only the experiments that inject no fault; see Metric.Overlaps.
 	Overlaps int `json:"overlaps,omitempty"`
 	// Overloaded reports that the host stalled so much that the figures say more about the host
 	// than about the lock.
