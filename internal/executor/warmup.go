@@ -36,8 +36,9 @@ const warmUpTime = 2 * limits.StartupTime
 // has connected and loaded its code. The argument "outage" says for how much longer active faults
 // may keep a client from the server. It is 0 if no fault is active.
 //
-// If the warm-up of a client fails (see firstTurn), the error wraps ErrSetup. If a client got its
-// lock without sending a request through its proxy, the error wraps ErrBypassed too.
+// If the warm-up of a client fails (see firstTurn), the error wraps ErrSetup. If the backend has a
+// server, each client must also have sent a request through its proxy. Otherwise the error wraps
+// both ErrSetup and ErrBypassed.
 func (d *Driver) WarmUp(outage time.Duration, clients ...int) error {
 	from := d.Now()
 	// The clients start at the same time and compete for the CPU, so the time limit grows by a

@@ -151,10 +151,13 @@ func (s Scenario) copesWithDistance(p history.Promises) bool {
 // drawClients draws the clients of a run that is neither a crowd nor a fleet. It also returns the
 // number of round trips that it takes to open a connection (Variant.Handshake).
 //
-// c0 gets the behavior Lingering, so it holds some leases for long enough to need renewals. With
-// the probability Workload.Uneven, drawClients also makes the network slow in one of three ways, to
-// test whether those renewals still succeed. The slowness stays within the limits that the subject
-// promises to cope with.
+// If Workload.Uneven is 0 or copesWithDistance is false, drawClients returns no clients, so all
+// clients take ordinary turns.
+//
+// Otherwise c0 gets the behavior Lingering, so it holds some leases for long enough to need
+// renewals. With the probability Workload.Uneven, drawClients also makes the network slow in one of
+// three ways, to test whether those renewals still succeed. The slowness stays within the limits
+// that the subject promises to cope with.
 func (s Scenario) drawClients(p history.Promises) (clients []Client, handshake int) {
 	if s.Workload.Uneven == 0 || !s.copesWithDistance(p) {
 		return nil, 0

@@ -45,9 +45,9 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
-	// Some faults need something that not every run has, such as a clock that can be changed. In the
-	// map below, true means that this run lacks the thing that the key names. The map's method Check
-	// returns an error if the fault needs such a thing.
+	// Some faults need something that not every run has, such as a clock that can be changed. Each
+	// key of the map below names such a thing, and true means that this run lacks it. The map's
+	// method Check returns an error if the fault needs something that the run lacks.
 	err := live.Lacks{
 		// A Go library that runs in Lockproof's own process and connects to the server by itself
 		// (subject.RealServer) reads the real clock, which no fault can change.
@@ -77,7 +77,8 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
 	case wall && p.SetsWallClock():
-		// An offset or a jump changes only the wall clock, and the program can set that clock.
+		// An offset or a jump changes only the wall clock. For that, the weaker capability
+		// protocol.CanSetWallClock is enough.
 		return nil
 	case wall && p.WallClockErr != nil:
 		// The program cannot set its wall clock. But Lockproof may be able to offset that clock from

@@ -15,7 +15,7 @@ import (
 )
 
 // outageSeeds says how rare a plan of outages is: one seed in this many gets such a plan instead of
-// random faults.
+// random faults. That applies only to simulated runs of a subject that promises MaxOutage.
 //
 // Such plans are needed because random faults rarely test the promise MaxOutage. Most random faults
 // last longer than the promised time, or overlap with other faults, and then even a correct lock
@@ -23,7 +23,8 @@ import (
 const outageSeeds = 10
 
 // drawOutages returns a plan of outages that a holder must survive, or nil if the run is to have
-// random faults instead. p has the subject's promises. Each outage lasts nearly p.MaxOutage.
+// random faults instead. p has the subject's promises. No outage lasts longer than p.MaxOutage, but
+// each is meant to come close to it.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	// A fleet, which is a run in which each client has a lock of its own, gets a different plan.
 	if s.population(p) == fleet {

@@ -10,7 +10,8 @@ import (
 //
 //   - The lock is handed from c0 to c1, and back to c0.
 //   - c0 holds the lock for several ttls while c1 waits. This is the long hold.
-//   - A fault cuts c0 off from the store, for long enough that c1 can take over.
+//   - A fault cuts c0 off from the store, for long enough that c1 can take over. This is left out
+//     if none of the kinds of faults in Scenario.Kinds can cut c0 off.
 //   - c0 releases its lease too late, when another client holds the lock.
 //
 // In the diagram, time runs to the right. A line of "=" means that a client believes that it holds

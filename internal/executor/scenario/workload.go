@@ -37,7 +37,7 @@ type Workload struct {
 	// lease. In the other half, it leaves the lock for another client to take over.
 	Abandon uint64 `json:"abandon_permille"`
 	// Die is the probability that a holder crashes at a random moment of its hold, and later
-	// restarts.
+	// restarts. It does not apply to a lease that is left to expire (see Abandon).
 	Die uint64 `json:"die_permille"`
 	// Ask is the probability that a holder asks the lock whether its lease is still valid, before a
 	// read or a write of the resource.
@@ -46,7 +46,8 @@ type Workload struct {
 	// an explicit call.
 	Renew uint64 `json:"renew_permille,omitempty"`
 	// Another is the probability that, after an access to the resource, a holder acquires a second
-	// lock.
+	// lock. To avoid deadlocks, the second lock always has a higher number than the first. So Another
+	// has no effect in a run with one lock.
 	Another uint64 `json:"another_permille,omitempty"`
 	// Do is the probability that a turn passes a function to the lock's Do method (subject.Doer),
 	// instead of acquiring and releasing the lock itself.

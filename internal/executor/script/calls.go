@@ -306,8 +306,8 @@ func acquires(shared bool) []verb {
 			// The contender tries the lock only if it is free. A try of a held lock would test nothing
 			// new, because a probe lets the observer make such a try after every call.
 			needed := h.Role() == Victim || h == B && m.free(shared)
-			// Nobody tries after a crash (m.orphan), because the result would depend on whether the
-			// crashed client's lease has expired.
+			// Nobody tries between a crash and the next grant (m.orphan), because the result would depend
+			// on whether the crashed client's lease has expired.
 			return needed && m.mayAsk(h, shared) && !m.orphan
 		},
 		take,
@@ -383,8 +383,9 @@ func clientVerbs() []verb {
 		toggle,
 	}, {
 		// VerbBusy starts a try on an unrelated lock, and delays the victim's next request, which
-		// should be that of the try. So it is illegal while anybody waits for the lock. A waiting
-		// thread of the victim polls, and its poll could be delayed in place of the try.
+		// should be that of the try. But if a thread of the victim is waiting for the lock, one of its
+		// polls could be delayed instead. The model rules that out, and more: VerbBusy is illegal while
+		// any holder waits, even one of another client.
 		VerbBusy, "has a call in flight on another lock", "",
 		func(m *model, h Holder) bool {
 			undisturbed := !m.passed && !m.ended && !m.recovering
@@ -398,7 +399,7 @@ func clientVerbs() []verb {
 	}, {
 		VerbCrash, "crashes", "",
 		func(m *model, h Holder) bool {
-			// Before the fault, only the victim crashes.
+			// Outside a continuation, only the victim crashes.
 			mayCrash := h == A && m.leases[h].State != LeaseIdle
 			if m.recovering {
 				// In a continuation, only the contender crashes, once it has the lock.

@@ -20,12 +20,14 @@ type Reaction string
 
 // The reactions.
 const (
-	// Stays is the default: the contender acquires the lock, and still holds it when the fault
-	// ends.
+	// Stays is the default: the contender acquires the lock and keeps it. Some faults, such as a
+	// crash, are ended first. Under others, such as a partition, the contender acquires the lock
+	// while the fault lasts, and still holds it when the fault ends.
 	Stays Reaction = ""
-	// Leaves means that the contender acquires and releases the lock before the fault ends. The lock
-	// is then free. If the victim is left with a stale lease, it tries the lock again after the
-	// fault, to test that nothing left over from the stale lease ends the new one.
+	// Leaves is like Stays, but the contender releases the lock as soon as it has it. So a delayed
+	// request of the victim, for example, finds the lock free. If the victim is left with a stale
+	// lease, it tries the lock again after the fault, to test that nothing left over from the stale
+	// lease ends the new one.
 	Leaves Reaction = "leaves"
 	// CutsIn means that the contender tries the lock once, while the victim's request is in flight.
 	// If the try succeeds, the contender keeps the lock until after the fault.
@@ -64,7 +66,8 @@ func (r Reaction) Valid() bool {
 	}, r)
 }
 
-// ContenderLeaves reports whether the contender releases the lock before the fault ends.
+// ContenderLeaves reports whether the contender releases the lock during the reaction, instead of
+// keeping it.
 func (r Reaction) ContenderLeaves() bool { return r == Leaves || r == CutsInAndLeaves }
 
 // These tables say where each kind of fault (fault.Effect) is probed, and with which reactions.
@@ -189,8 +192,8 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 		// The effect can fire at a request, and the tables have no entry for it.
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
-		// Either the point is a request and the effect cannot fire at one, or the point is the
-		// start of the step and the effect needs a request.
+		// The effect does not suit the place. Either the place is a request, and the effect cannot fire
+		// at one. Or the place is the start of the step, and the effect needs a request.
 		return nil
 	case inSteps[effect] == nil && slices.Contains([]string{StepAcquire, StepHold, StepWaiting}, s.Name):
 		return []Reaction{Stays}

@@ -35,7 +35,7 @@ func (c Call) Base() string {
 func (c Call) Shared() bool { return c.Base() != c.Verb() }
 
 // Acquires reports whether c begins an acquire of the first lock, in any mode and whether it waits
-// or not.
+// or not. A reentry does not count.
 func (c Call) Acquires() bool { return c.verb.kind == Acquiring && c.Verb() != VerbCancel }
 
 // suitsBusy reports whether c may follow VerbBusy, which delays an unrelated request of the victim
@@ -227,7 +227,7 @@ func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 
 // The default lengths of sequences. Allowing one more call gives about ten times as many sequences.
 const (
-	// Depth is the length up to which every sequence is run as a script.
+	// Depth is the length up to which every sequence that Sequences yields is run as a script.
 	Depth = 3
 	// Reach is the greatest length of a generated script. There are too many sequences longer than
 	// Depth to run them all. So one is run only if it tests something new: no earlier script may end
@@ -275,22 +275,23 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 //
 // Each such script costs many probes, because every fault is tried at every request of the last
 // call. So Sites groups the scripts whose last calls should send the same requests, and keeps only
-// the shortest of each group. Such a group is called a site. Two scripts belong to one site if they
-// end with the same call, and agree on these questions:
+// the shortest of each group. Such a group is called a site. As a rule, two scripts belong to one
+// site if they end with the same verb in a step of the same name, and agree on these questions:
 //
 //   - Does the contender hold the lock or wait for it?
 //   - If the call is an acquire, has the victim released the lock before?
 //   - May the lease of a crashed client still be in the store?
 //
 // A script may also end with VerbPass while the victim holds a lease, so that faults hit the
-// renewals. Such scripts are also told apart by the victim's previous call. For example,
+// renewals. The site of such a script depends on the victim's previous call. For example,
 // "A.acquire+pass" and "A.try+pass" are different sites, because a library may start its renewals
-// in different code for an acquire and for a try.
+// in different code for an acquire and for a try. The three questions then count only if that
+// previous call is VerbAcquire.
 func Sites(a Abilities) (scripts []Sequence) {
 	type site struct {
 		step      string // the name of the step
 		verb      string // the verb of the last call
-		after     string // the verb that gave the lease or the inner lease, where that matters
+		after     string // the victim's verb before a hold, or the verb that gave an inner lease
 		contended bool   // the contender holds the lock or waits for it
 		used      bool   // the victim acquires a lock that it has released before
 		crashed   bool   // the lease of a crashed client may still be in the store

@@ -19,8 +19,9 @@ type Probe struct {
 	// Point is where in the script the first fault begins.
 	Point Point `json:"point,omitzero"`
 	// Fault is the first fault, or the zero Fault in a run without one. The fault is armed when the
-	// step identified by Point.Step begins. Fault.Trigger selects the request at which the fault
-	// fires. The trigger counts only the requests that the victim has sent since that step began.
+	// step identified by Point.Step begins. Some faults fire right then. For the others,
+	// Fault.Trigger selects the request at which the fault fires. The trigger counts only the
+	// requests that the victim has sent since that step began.
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
@@ -41,9 +42,9 @@ type Probe struct {
 // Second describes the second fault of a probe. Both faults are armed at the same time, but the
 // second fires at a later request.
 type Second struct {
-	// Index identifies, in the name of the probe, the request that the second fault hits. The first
-	// fault may make the victim send additional requests, such as retries. Those that are probed
-	// are numbered from 1, and Index is such a number.
+	// Index is a number for the probe's name, and says which request the second fault hits. The first
+	// fault may make the victim send additional requests, such as retries. Some of those are chosen
+	// for a second fault, and are numbered from 1.
 	Index int `json:"index"`
 	// Fault is the second fault itself. Fault.Trigger selects the request at which it fires; Index
 	// plays no part in that. Like the trigger of the first fault, this trigger counts requests from

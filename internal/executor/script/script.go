@@ -29,10 +29,13 @@ const (
 	StepIdle = "idle"
 	// StepEnding releases the leases that remain after the last call of a sequence.
 	StepEnding = "ending"
-	// StepContinue comes before the calls of a continuation. It rules out expiries for which those
-	// calls would wrongly be blamed. For example, the victim has missed heartbeats during the
-	// fault, so the store may yet expire the victim's session, and end any new lease with it. The
-	// step waits until that can no longer happen.
+	// StepContinue comes before the calls of a continuation. A lease could expire during those calls
+	// for a reason that has nothing to do with them, and they would be blamed. This step prevents
+	// that.
+	//
+	// For example, some libraries tie all leases of a client to a session, which heartbeats keep
+	// alive. If the victim has missed heartbeats during the fault, its session may yet expire, and
+	// end even a new lease. The step waits until that can no longer happen.
 	StepContinue = "continue"
 	// StepRetry is a new acquire by a victim whose lease has ended without a release.
 	StepRetry = "retry"

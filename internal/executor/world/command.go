@@ -25,11 +25,11 @@ import (
 // (docs/reference/subject-protocol.md). The argument "command" is the executable and its arguments.
 //
 // Command starts the program once and asks it to describe its lock. Some questions cannot be
-// answered from that description. So the returned subject starts the program again when it is first
-// asked for one of these:
+// answered from that description. So the returned subject starts the program again to answer each
+// of these, and remembers the answer:
 //
-//   - the lock's promises under lease settings that it has not been asked about before;
-//   - whether the program's wall clock can be offset.
+//   - What does the lock promise with certain lease settings?
+//   - Can the program's wall clock be offset?
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
 	first, err := describeProgram(ctx, command, defaults, nil, nil)

@@ -3,6 +3,9 @@
 // [Machine] to run on, starts the client again after a crash, and injects faults. A world does not
 // know what the clients do; package executor and the workloads decide that.
 //
+// The live world also runs the backends that have no server, such as a directory of lock files. It
+// then has no proxies.
+//
 // Begin with [World] and [Machine] in world.go. The simulated world is in sim.go. The other files
 // make up the live world, starting with server.go and live.go, or construct subjects ([Command] and
 // [Pair]).
@@ -33,7 +36,8 @@
 //
 // A slot keeps the parts of a client that survive a crash, such as its clock and its proxies. An
 // incarnation is one life of the client, from a start to the next crash, and is the client's
-// [Machine].
+// [Machine]. An application is the exception: a crash kills the replica's process, but the
+// incarnation lives on (see [Host]).
 //
 // An incarnation of a program normally has a child process to itself. But some programs can serve
 // many clients from one process. Probes run side by side in separate worlds, and the clients of

@@ -20,8 +20,9 @@ import (
 	"github.com/lockproof/lockproof/sim"
 )
 
-// Live is the world of a real server, in real time. Run may be called many times, and the clients
-// keep running between the calls, so that a series of probes need not start the clients again.
+// Live is the world that runs in real time, usually on a real server. Run may be called many times,
+// and the clients keep running between the calls, so that a series of probes need not start the
+// clients again.
 type Live struct {
 	Config
 	server *Server
@@ -158,13 +159,15 @@ func (l *Live) addProxies(s *slot) error {
 	config := live.ProxyConfig{Name: OwnerName(s.index), Chooser: l.choices, Client: s.index}
 	// Some faults, such as a duplicated request, can be injected only if the proxy is told the
 	// server's protocol. But a proxy that has been told also reports an error for a connection that
-	// does not follow the protocol. So tell the proxies in only two cases. Both involve a fault
-	// that can fire at more than one request (Fault.Repeats).
+	// does not follow the protocol. So tell the proxies only in the two cases below.
 	//
-	// In the first case, the subject is an application, and its probe has such a fault. The
-	// protocol must also be one in which a proxy can deliver a request twice (Protocol.Repeats).
+	// In the first case, the subject is an application, and its probe has a fault that can fire at
+	// more than one request (Fault.Repeats). The protocol must also be one in which a proxy can
+	// deliver a request twice. That is what Protocol.Repeats reports; it is unrelated to
+	// Fault.Repeats.
 	repeats := l.replicaFault().Repeats() && l.server.kind.Protocol.Repeats()
-	// In the second case, the subject opens its own connections, and the plan has such a fault.
+	// In the second case, the subject opens its own connections, and the plan has a fault that can
+	// fire at more than one request.
 	if repeats || l.Subject.RealServer && slices.ContainsFunc(l.Scenario.Plan, fault.Fault.Repeats) {
 		config.Protocol = l.server.kind.Protocol
 	}
@@ -375,7 +378,7 @@ func (l *Live) Facts() (f Facts) {
 }
 
 // Memory returns how many bytes of memory the child process of client 0 uses, or 0 if the client
-// has no child process.
+// has no child process. If the process is shared, that includes the memory of its other clients.
 func (l *Live) Memory() uint64 {
 	if process := l.slots[0].program.ownProcess(); process != nil {
 		return process.Memory()

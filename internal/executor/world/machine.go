@@ -145,8 +145,9 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 }
 
 // Watch implements Machine. The parameter poll is a function that records any expiry or loss of the
-// lease l, and returns false when the lease can no longer change. Watch starts a goroutine that
-// calls poll() at a short interval, and once more when the lock reports the end of the lease.
+// lease l, and returns false when the lease can no longer change. Watch calls poll() at once. If
+// that returns true, a goroutine calls it again at a short interval, and once more when the lock
+// reports the end of the lease. The lease of a program is not polled at an interval; see below.
 //
 // A poll that comes late does not lengthen the recorded hold, and so cannot make a correct lock
 // show an overlap. For example, c0's lease ends at 5.00s, c1 gets the lock at 5.01s, and c0 is next
