@@ -39,7 +39,9 @@ type Acquisition struct {
 	grant *call.Grant
 	// queue has the unfinished calls on the lease, in order. The first of them is in progress.
 	queue []call.Invocation
-	// cancel cancels the call in progress. It is nil if there is no call that can be canceled.
+	// cancel cancels the call in progress. It is nil until the acquire begins, and between the calls
+	// on the lease. It stays set after a failed acquire, so that Cancel can also end the wait before
+	// the next attempt.
 	cancel func()
 }
 
@@ -70,9 +72,9 @@ type Status struct {
 	// Lock is the name of the lock.
 	Lock  string
 	State AcquisitionState
-	// Err is the error of the last failed acquire. After the grant, Err is the result of the last
-	// call on the lease. Queries (history.OpAsk), which only ask whether the lease is valid, do not
-	// count.
+	// Err is the error of the last acquire that failed before any call of Cancel. After the grant,
+	// Err is the result of the last call on the lease. Queries (history.OpAsk), which only ask
+	// whether the lease is valid, do not count.
 	Err error
 	// Validity is how long the lease had left when it was granted, by the client's clock. It is 0
 	// if the lease has no deadline, and otherwise at least 1ns.
@@ -382,7 +384,7 @@ func (a *Acquisition) Release(limit time.Duration) error {
 	case !a.Granted():
 		return nil
 	case a.Times().Released == 0:
-		return lock.ErrLost // the client crashed before a release had returned
+		return lock.ErrLost // no release has returned, for example because the client crashed
 	}
 	return a.Err()
 }
@@ -466,10 +468,10 @@ func (s *Status) returned(made call.Invocation, err error) {
 	case history.OpAsk:
 		return
 	case history.OpExtend:
-		// ErrUnsupported means that the library cannot renew a lease. That is not a failure, even
-		// though s.Renewable was set. An adapter written in Go must declare its abilities before it
-		// has seen a lease, so it always declares that it can renew. Only this error shows that it
-		// cannot.
+		// ErrUnsupported means that the library cannot renew a lease. That is not a failure, even if
+		// s.Renewable was set. A program's lease has a Renew method, and so counts as renewable,
+		// whenever the program has declared that it can renew. But the program declares that before it
+		// has seen a lease, and may find out only now that the lease has no such call.
 		if errors.Is(err, errors.ErrUnsupported) {
 			s.Renewable = false
 			err = nil

@@ -13,6 +13,7 @@
 //
 //   - A generator is the Play function of a RunSpec. It may look at what has happened so far to
 //     choose its next action, but it decides no verdict.
+//   - The checker is package linearizability.
 //   - A world is where the clients run: either the simulator, or the live world, which has a real
 //     server and a proxy between the server and each client. See package world.
 //   - True time is the time of the world, which no fault changes. Each client also has a clock of

@@ -109,8 +109,8 @@ func (d *Driver) Until(limit time.Duration, done func() bool) bool {
 
 // Timer starts a countdown from limit, and returns a function that tells how much time is left.
 // Time in which the host stalls does not count, because the lock cannot make progress during a
-// stall. Stalls extend the countdown by at most timing.MaxStretch, so that the countdown ends even
-// on an overloaded host.
+// stall. Stalls extend the countdown by at most about timing.MaxStretch, so that the countdown ends
+// even on an overloaded host.
 func (d *Driver) Timer(limit time.Duration) (left func() time.Duration) {
 	from := d.Now()
 	deadline := from + limit
@@ -154,8 +154,9 @@ func (d *Driver) Note(e history.Event) { d.calls.Note(e) }
 // "lock-1" would also find the requests for "lock-12".
 func (d *Driver) NewLock() string { return fmt.Sprintf("lock-%06d", d.names.Add(1)) }
 
-// HasServer reports whether the clients talk to a server and their requests to it are logged. It is
-// false for a lock that is kept in files.
+// HasServer reports whether the clients' requests to a store are logged. The store need not be a
+// real server: the calls of a lock.Store count too, even in the simulator. HasServer is false for
+// an external subject on a backend without a network, such as a program that locks files.
 func (d *Driver) HasServer() bool { return d.world.Requests() != nil && !d.TracesFiles() }
 
 // TracesFiles reports whether the clients' system calls on files are logged as requests. That is
@@ -182,7 +183,8 @@ func (d *Driver) Log(since time.Duration) []wire.Request {
 }
 
 // Requests returns the requests that one client has sent since the given time. It leaves out
-// requests that only maintain a connection, and requests that wait for a record to change.
+// requests that only maintain a connection, requests that wait for a record to change, and entries
+// of the log that may be only a part of a request.
 func (d *Driver) Requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(d.Log(since), func(r wire.Request) bool {
 		idle := r.Background || r.Op == "Wait"

@@ -104,7 +104,8 @@ func (d *Driver) PlayPlan(delay time.Duration) (healed time.Duration) {
 }
 
 // playFault waits for the start time of f, which is a fault of the plan, and injects f. It ends the
-// fault when f.Duration has passed, or at the deadline if that comes first.
+// fault when f.Duration has passed, or at the deadline if that comes first. Some faults that lose a
+// message always last until the deadline; see below.
 func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
@@ -125,8 +126,12 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		until = d.Now() + f.Duration
 		// If the fault loses a request or a reply of an external subject, keep the fault until the
 		// deadline. The client is then waiting on a connection that stays silent, and should have to
-		// notice the loss by its own timeout. Ending the fault would reset that connection, and so
-		// tell the client at once that something was lost.
+		// notice the loss by its own timeout. Ending the fault would reset that connection, and so tell
+		// the client at once that something was lost.
+		//
+		// The variable "lost" recognizes such a fault by two facts. It has no duration of its own
+		// (faultinfo.Span). Yet it is not over once it has fired (faultinfo.Instant), because the
+		// client goes on waiting.
 		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
 			until = deadline
 		}

@@ -226,9 +226,10 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	if !reusable || s.Placement == Fresh {
 		err := st.world.Close()
 		if errors.Is(err, world.ErrNotStopped) && !s.Cold {
-			// A client could not stop, because one of its calls of the lock hangs. The runs that do
-			// not set Cold are the probes of libraries and the benchmarks. Their generators wait for
-			// each call, so they have already seen the hang, and it need not be reported again.
+			// A client could not stop, because one of its calls of the lock hangs. s.Cold serves here
+			// only to tell the kinds of runs apart: it is false only for probes of libraries and for
+			// benchmarks. Their generators wait for each call, so they have already seen the hang, and it
+			// need not be reported again.
 			return nil
 		}
 		return err
@@ -238,9 +239,9 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	}
 	// The next run on this stage warms up only client 0, because the other clients are warm already.
 	//
-	// It does so even if client 0 is reused, in order to slow the Lab down on a busy host. There a
-	// warm-up takes long. A run keeps its place in the semaphore lab.starts during its warm-up, so
-	// other runs have to wait before they start.
+	// A reused client 0 is warm too, but is warmed up again to keep the Lab from overloading the
+	// host. A run keeps its place in the semaphore lab.starts during its warm-up. On a busy host the
+	// warm-up takes long, so other runs have to wait before they start.
 	st.cold = []int{0}
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
@@ -249,7 +250,8 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 }
 
 // takeIdle removes a stage that suits the placement from lab.idle, and returns it. It skips stages
-// whose world has failed, and returns nil if no stage is left.
+// whose world has failed, and returns nil if no stage is left. It always returns nil for [Fresh],
+// which reuses no clients.
 func (lab *Lab) takeIdle(at Placement) *stage {
 	lab.mu.Lock()
 	defer lab.mu.Unlock()

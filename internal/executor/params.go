@@ -147,8 +147,9 @@ func (r *Result) setDisturbed(external bool) {
 }
 
 // faultIntervals returns an interval for each fault that may have affected requests. The interval
-// is the time in which the fault was active, with the given extension added to its end. Clock
-// faults are left out, unless they change a clock's rate by more than the lock must tolerate.
+// is the time in which the fault was active, with the given extension added to its end. An offset
+// or a jump of a client's clock is left out, and so is a fault of the store's clock. A change of a
+// clock's rate is left out if it is within the drift that the lock must tolerate.
 func (r *Result) faultIntervals(extension time.Duration) (all []history.Interval) {
 	for _, x := range r.Firings {
 		f := x.Fault
@@ -237,8 +238,9 @@ func (r *Result) dropUncheckable() {
 		r.Unchecked[verdict.Fairness] = "in this world a waiter may learn late of a free lock"
 	}
 	// Recovery promises that overlaps end soon after the store's data was damaged. Uncovered returns
-	// the faults under which even a correct lock may have overlaps. If one of them is not such
-	// damage, like a stale read, an overlap may come at any time.
+	// the faults under which even a correct lock may have overlaps. Some of those faults, such as a
+	// stale read, do not damage the data. With one of them in the plan, an overlap may come at any
+	// time.
 	if p.Recovery > 0 && slices.ContainsFunc(faultplan.Uncovered(s.Plan, s.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
 		r.Unchecked[verdict.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"

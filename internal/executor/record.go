@@ -71,7 +71,8 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 	// A live run of a subject that uses a lock.Store gets no such list, because there the events
 	// themselves show which calls to excuse. Package call records each call with the number of
 	// requests that it sent. It leaves that number out if a request has recently gone without a
-	// response, and the checker excuses a slow call that lacks the number.
+	// response. So a missing number tells the checker that the store may have been out of reach, and
+	// the checker excuses the call.
 	if external := world.External(d.subject); external || d.simulated() {
 		r.setDisturbed(external)
 	}

@@ -4,15 +4,16 @@
 //   - A [Kind] describes a backend, such as "etcd", and can open it.
 //   - An [Instance] is an open backend: a server that was found or started, and a namespace on it.
 //     The namespace is a bucket, table or directory for the data of the runs. Closing the Instance
-//     removes it.
+//     removes it. Some backends have no server, such as [Memory], or no namespace, such as [Server].
 //   - A [Connection] is one client's connection to an Instance.
 //
 // A lock reaches a backend in one of two ways. It calls the lock.Store of a Connection, or it
 // connects by itself to the server, through a client library. If the backend has a network, the
 // traffic of each client passes through a proxy, which injects the network faults.
 //
-// This package has the backends that need no SDK (the Go client library of a server): [Memory],
-// [File], [None] and [Server]. The others are in the module internal/servers.
+// This package has the backends [Memory], [File], [None] and [Server]. The backends for particular
+// servers, such as etcd, are in the module internal/servers. Their Stores need an SDK, which is the
+// Go client library of a server.
 //
 // [Find] looks up a backend by name, in a list of Kinds that the caller supplies. Package locktest,
 // which runs in a user's Go tests, cannot know which backends the user has imported. So it looks
@@ -86,8 +87,9 @@ const InProcessFaults = "clock-offset,clock-rate,clock-jump,lose-request,lose-re
 
 // Options configure an Instance.
 type Options struct {
-	// Namespace names the bucket, table or directory that holds the data. It is required, and may
-	// contain letters, digits and dashes.
+	// Namespace names the bucket, table or directory that holds the data. It may contain letters,
+	// digits and dashes. The backends for particular servers require it, and those of this package
+	// ignore it.
 	Namespace string
 	// Expiry, if positive, makes the store remove each key that has not been written for this long.
 	// Open fails if the store cannot expire keys.
@@ -117,7 +119,7 @@ type Instance interface {
 	Connect(ctx context.Context, client int, via string) (*Connection, error)
 	// Faults returns the functions that inject faults into the server.
 	Faults() Faults
-	// Close removes the namespace and stops whatever Open started.
+	// Close removes the namespace, if there is one, and stops whatever Open started.
 	Close() error
 }
 

@@ -16,9 +16,10 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// LibraryFaults is the default for Kind.Faults. It lists crashes, and the faults that a proxy can
-// cause without parsing the server's protocol. So it suits any server, even one of which only the
-// address is known.
+// LibraryFaults is the default for Kind.Faults. It lists crashes of clients, and faults that a
+// proxy can cause without parsing the server's protocol. Even "store-down" leaves the server
+// running, and only cuts every client off from it. So the list suits any server, even one of which
+// only the address is known.
 const LibraryFaults = "latency,jitter,partition,partition-requests,partition-replies,hold,crash,store-down"
 
 // TCPPrefix begins the name of a backend that is given as a list of addresses, in the form
@@ -107,10 +108,9 @@ type Servers struct {
 	// HostPorts has the address of each server that a client talks to. It is empty if the backend
 	// has no network.
 	HostPorts []string
-	// Directory is the directory for the files of a backend that keeps its locks in files and has
-	// no server. It is empty for other backends. If the subject opens the files by itself, package
-	// world gives the clients a subdirectory, so that runs that take place side by side do not
-	// block each other.
+	// Directory is where a backend without a server keeps the files of its locks. It is empty for
+	// other backends. If the subject opens the files by itself, package world gives the clients a
+	// subdirectory. Concurrent runs then do not block each other.
 	Directory string
 	// Dial implements Connect. If Dial is nil, Connect returns a Connection that has no Store.
 	Dial func(ctx context.Context, via string) (*Connection, error)

@@ -130,8 +130,9 @@ func (t *Thread) downgrade(ctx context.Context, s Invocation) (*Grant, error) {
 	return a.returned(shared, err)
 }
 
-// ErrReleasedByClose is the error of a downgrade that comes too late, because a close of the
-// client's locker has already released the lease.
+// ErrReleasedByClose is the error of a downgrade that comes too late, because a release of the
+// lease has already begun, normally by a close of the client's locker. A downgrade after a crash of
+// the client gets this error too.
 var ErrReleasedByClose = errors.New("closing the client has released the lease")
 
 // beginAcquire records the invoke of an acquire, and prepares the call without making it. The caller
@@ -170,7 +171,8 @@ func (t *Thread) beginAcquire(ctx context.Context, s Invocation) *acquireCall {
 
 // allowGivingUp sets a.ctx and a.cleanup, and lets the caller give up on the acquire in the ways
 // that s asks for: at any time through s.Began, or after a time limit. Giving up records an
-// OpGiveUp event. It also cancels a.ctx, except in two cases that are explained below.
+// OpGiveUp event. It also cancels a.ctx, with two exceptions at the time limit. A call with s.Body
+// is not canceled, and a call with a WaitLimit first gets time to return by itself.
 func (a *acquireCall) allowGivingUp(ctx context.Context, s Invocation) {
 	c := a.t.c
 	ctx, cancel := context.WithCancel(ctx)
@@ -246,9 +248,10 @@ func (a *acquireCall) recordWaitLimit(timedOut bool) {
 	if at, over := c.m.ReachedAt(a.deadline, now); over {
 		a.giveUp(at)
 	}
-	// A program measures the limit on its own clock, which may run fast, and so may report a
-	// timeout a little early. Count that as giving up too, if a clock with the greatest allowed
-	// drift would have reached the limit by now. The drift is in parts per million (PPM).
+	// A program measures the limit on its own clock, which may run fast, and so may report a timeout
+	// a little early. Count that as giving up too, if a fast clock would have reached the limit by
+	// now. That clock gains as much as the lock must tolerate, or as much as the scenario's
+	// clock-rate faults cause if that is more. Both amounts are in parts per million (PPM).
 	fastPPM := max(c.run.scenario.MaxClockDriftPPM, c.run.scenario.ClockRatePPM)
 	earliest := a.deadline - a.options.WaitLimit*time.Duration(fastPPM)/1_000_000
 	if timedOut && c.run.subject.Program != nil && c.rt.Now() >= earliest {

@@ -46,8 +46,9 @@ type Client struct {
 // A Thread is one goroutine of a client. It has at most one call in progress.
 type Thread struct {
 	c *Client
-	// process is the process number under which the thread's calls are recorded. It changes after a
-	// call whose outcome is unknown; see nextProcess. It is guarded by c.mu.
+	// process is the process number under which the thread's calls are recorded. It changes whenever
+	// the thread's next call may overlap an earlier one, for example after a call whose outcome is
+	// unknown; see nextProcess and reopen. It is guarded by c.mu.
 	process int
 }
 

@@ -22,7 +22,7 @@ import (
 // s.Body returns no grant either, because it has already released the lock.
 //
 // The error is the one that the lock returned, or errors.ErrUnsupported if the lock does not offer
-// the call.
+// the call. OpExpire, OpAsk, OpLoad, OpStore and OpClose never return an error.
 func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// If the call is on a grant, give s.Began a function that records an OpCancel event and cancels

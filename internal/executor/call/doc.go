@@ -9,9 +9,10 @@
 //
 // # Terms
 //
-//   - A call is recorded as two events. The first, called its invoke, marks its start. The second
-//     is its return. The phase of the return is OK if the call succeeded, Fail if the call
-//     certainly had no effect, and Info if the outcome is unknown.
+//   - Most calls are recorded as two events. The first, called the invoke, marks the start of the
+//     call. The second is its return. The phase of the return is OK if the call succeeded, Fail if
+//     the call certainly had no effect, and Info if the outcome is unknown. Info is also the phase
+//     of an event that only notes a fact, such as an expiry.
 //   - A process number (history.Event.Process) identifies a sequence of calls that do not overlap.
 //     Each Thread records its calls under such a number. The number has nothing to do with the
 //     processes of the operating system.

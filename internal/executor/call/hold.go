@@ -151,8 +151,9 @@ func (g *Grant) nextExpiry() (until time.Duration, ok bool) {
 	return g.until, g.bounded && g.holds()
 }
 
-// apply records the changes to the hold that the snapshot v shows. It reports whether the lease had
-// expired and is now valid again, with a new deadline. Client.mu must be held.
+// apply records the changes to the hold that the snapshot v shows. It reports whether an expired
+// lease is now valid again and has a deadline. The result is false if a lease without a deadline
+// resumes, because no timer has to be restarted for it. Client.mu must be held.
 func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 	if g.ended || v.at < g.lastPoll {
 		return false // the hold has ended for good, or a newer snapshot has been applied

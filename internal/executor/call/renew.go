@@ -94,9 +94,9 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 		// The renewal began before Acquire had returned, so its start was not recorded. Record an
 		// invoke and a return now, to show that the lock renews.
 		//
-		// Record the outcome as unknown, even after a success. The checker counts a renewed lease
-		// from the invoke of the renewal. This invoke is later than the real start, so the checker
-		// would expect the lease to last longer than it does.
+		// Record the outcome as unknown, even after a success. After a successful renewal, the checker
+		// expects the lease to last for a ttl from the renewal's invoke. This invoke is later than the
+		// real start, so the checker would expect the lease to last longer than it does.
 		g.recordRenew(history.Invoke, "", 0)
 		g.recordRenew(history.Info, "it began before its grant was known", 0)
 		return

@@ -22,9 +22,9 @@ import (
 // countingStore finds the counter in the context of each request. A request whose context has no
 // counter is not counted.
 //
-// A lock derives the context of its background renewals from the context of the acquire. So the
-// acquire's counter also counts the requests of those renewals. For example, if that counter grows
-// from 2 to 3 during a renewal, the renewal has sent one request.
+// A lock may derive the context of its background renewals from the context of the acquire, as the
+// reference lock does. The acquire's counter then also counts the requests of those renewals. For
+// example, if that counter grows from 2 to 3 during a renewal, the renewal has sent one request.
 type requestCounter struct {
 	// The embedded integer is the number of requests so far.
 	atomic.Int32
@@ -44,8 +44,8 @@ type requestCounter struct {
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// The field "answered" has the key and the expected revision of the last CompareAndSwap of the
-	// lock's record that succeeded or conflicted. It is nil if there was none.
+	// The field "answered" is set whenever a CompareAndSwap of the lock's record succeeds or
+	// conflicts, and is nil until then. It has the key and the revision that this write expected.
 	// countingStore.CompareAndSwap uses it to recognize another copy of the same write.
 	answered atomic.Pointer[version]
 }
@@ -145,10 +145,10 @@ func (s countingStore) observe(n *requestCounter, key string, err error) {
 	// client the state of the record. A response about an auxiliary key does not. An auxiliary key
 	// is any other key that the lock uses, such as a waiter's ticket.
 	//
-	// The exception is an acquire in shared mode, because a reader has the lock only while an
-	// auxiliary key of its own exists. For example, the reader c0 writes the record, and the reply
-	// is lost. c0 gives up and deletes its auxiliary key. Now c0 certainly does not have the lock,
-	// whether or not the write was applied.
+	// For an acquire in shared mode, a response about an auxiliary key ends the doubt too, because a
+	// reader has the lock only while an auxiliary key of its own exists. For example, the reader c0
+	// writes the record, and the reply is lost. c0 gives up and deletes its auxiliary key. Now c0
+	// certainly does not have the lock, whether or not the write was applied.
 	if n != nil && isAnswer(err) && (n.shared || !lock.IsAuxiliary(key)) {
 		n.inDoubt.Store(false)
 	}

@@ -51,9 +51,9 @@ const (
 	// it takes to open a connection. The limit is generous: a real connection with TCP, TLS and a
 	// login needs fewer.
 	maxHandshake = 12
-	// tripsPerConnect limits how long it takes to open a connection in a scenario that Scenario.Draw
-	// generates. A subject promises to tolerate round trips up to a certain length
-	// (history.Promises.MaxRoundTrip). Opening a connection takes at most about tripsPerConnect
-	// times that length, which allows one such round trip each for TCP, TLS and a login.
+	// tripsPerConnect limits the time, not the number, of those round trips. A subject promises to
+	// tolerate round trips up to a certain length (history.Promises.MaxRoundTrip). When Scenario.Draw
+	// chooses a long handshake, it keeps the clients near enough to connect in about tripsPerConnect
+	// times that length. That is the time of one slow round trip each for TCP, TLS and a login.
 	tripsPerConnect = 3
 )
