@@ -243,9 +243,8 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
 	case f.AtRequest():
-		// The victim has crashed while taking the lock, and the contender must still get the lock.
-		// (StartProbes aims only two other faults at a request. For a delay, this function has returned
-		// already. A reset of the connection is over at once, and so falls under the previous case.)
+		// Of the faults that are aimed at a request, only a crash gets here. So the victim has crashed
+		// while taking the lock, and the contender must still get the lock.
 		g.awaitWork(contender)
 	case g.Until(timing.Beyond(g.WorkLimit()), g.Progressed(contender)):
 		// The contender works. Give the victim time to show whether it works too.

@@ -44,7 +44,7 @@ func (p *player) arm(f *injection) {
 	p.fail(err)
 }
 
-// disarm is called when the request at which the probe's first fault is aimed should have been sent.
+// The probe's first fault is aimed at one request, and disarm is called once that request is past due.
 // If that fault is still armed and has not fired, the request never came. disarm then removes the
 // probe's faults, so that they cannot hit a later call. It also halts the player, because without the
 // fault the rest of the script would test nothing new.

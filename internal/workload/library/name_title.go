@@ -99,8 +99,8 @@ var causes = map[string]string{
 	script.VerbClose:        "closing a client",
 }
 
-// The map "titles" has the titles that titleOf cannot build, because the finding's cause is neither
-// the probe's script nor its fault. A key is a Mechanism.Kind: call/trigger/symptom.
+// The map "titles" has the titles that are written by hand, because they explain a finding better
+// than the name of the probe's script or fault would. A key is a Mechanism.Kind: call/trigger/symptom.
 var titles = map[string]string{
 	"release/late/two-holders": "A late release removes the next holder's lock",
 	"release/late/lease-lost":  "A late release ends the next holder's lease",

@@ -200,7 +200,7 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 	// the load always fails, the earlier process has printed why, while p may have printed nothing
 	// yet.
 	g.command.CompareAndSwap(nil, p)
-	g.throttle(p)
+	g.throttle(p) // returns when p has exited
 	g.command.Store(p)
 	return p.Result()
 }

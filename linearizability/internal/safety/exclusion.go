@@ -33,7 +33,7 @@ var exclusionRules = []timeline.Rule{
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
 // linearizability checker Porcupine about the holds as they were recorded. If the holds overlap, it
-// asks again, and this time allows for excuses. A hold with an excuse then ends where that begins,
+// asks again, and this time allows for excuses. Each hold then ends as soon as its excuse begins,
 // and the threads of a client may share the lock if the contract says so.
 //
 // An overlap that disappears is a limitation. An overlap that remains is a violation, unless the
@@ -280,7 +280,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	return first
 }
 
-// limitation returns the symptom for overlapping holds that have an excuse, and counts them as an
+// limitation returns the symptom for an overlap that is no violation, and counts the overlap as an
 // exempt case. The symptom says what the lock lacks to prevent the overlap.
 func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := describeOverlap(p, overlap)
