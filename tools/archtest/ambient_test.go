@@ -85,7 +85,10 @@ var clockReaders = map[string]string{
 }
 
 // deterministic lists the trees whose code must behave the same in every run.
-var deterministic = []string{"lock", "sim", "fault", "internal/faulttable", "internal/faultinfo", "internal/faultplan"}
+var deterministic = []string{
+	"lock", "sim", "fault",
+	"internal/drift", "internal/simlog", "internal/faulttable", "internal/faultinfo", "internal/faultplan",
+}
 
 // packageVariables lists the allowed package-level variables other than errors.
 var packageVariables = map[string]string{
