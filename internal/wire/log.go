@@ -49,6 +49,9 @@ type Request struct {
 	// Background reports that the request only sets up or maintains its connection: a handshake, a
 	// login or a ping. A fault never counts it.
 	Background bool `json:"background,omitempty"`
+	// Pushed reports that the client sent nothing. The entry stands for a message that the server delivered
+	// by itself, which is its Reply.
+	Pushed bool `json:"pushed,omitempty"`
 	// Sent is when the request left the client, Delivered when it was passed to the server, and
 	// Answered when its reply was passed to the client.
 	Sent      time.Duration `json:"sent_ns"`

@@ -162,6 +162,14 @@ func published(m natsMessage) Request {
 			names = key
 		}
 		return Request{Op: op, Text: words(op, tidy(names, maxValue))}
+	case strings.HasPrefix(subject, ackPrefix):
+		// The payload says which kind of acknowledgment this is, and is empty for the usual one.
+		verb, _, _ := strings.Cut(strings.TrimLeft(string(m.payload), "+-"), " ")
+		op := "JS.ACK"
+		if slices.Contains([]string{"NAK", "WPI", "NXT", "TERM"}, verb) {
+			op = "JS." + verb
+		}
+		return Request{Op: op, Text: words(op, storedMessage(subject))}
 	case strings.HasPrefix(subject, "$JS.FC."):
 		return background("JS.FC") // flow control
 	case strings.HasPrefix(subject, "$SYS."):
@@ -183,8 +191,42 @@ func (*nats) fromServer(c *Conn, b []byte) message {
 		return message{size: size, id: c.answer(i, m.verb)}
 	case i >= 0:
 		return message{size: size, id: c.answer(i, natsReply(c.pending[i].op, m))}
+	case isDelivery(m):
+		// A consumer's message comes under its own subject, even if the client has pulled it. So it answers
+		// no request, and gets an entry of its own, at which a fault can fire as at any reply.
+		id := c.tell(Request{Op: "JS.MSG", Text: words("JS.MSG", storedMessage(m.args[2])), Pushed: true})
+		c.log.Delivered(id)
+		c.log.Replied(id, line(words(value(m.args[0], maxValue), value(string(m.payload), maxPart))))
+		return message{size: size, id: id}
 	}
 	return message{size: size}
+}
+
+// ackPrefix begins the subject to which a client acknowledges a message of a JetStream consumer.
+const ackPrefix = "$JS.ACK."
+
+// isDelivery reports whether m is a message of a JetStream consumer. The updates that a watch of the
+// key-value store gets do not count, because they hand nothing to the client.
+func isDelivery(m natsMessage) bool {
+	return strings.HasSuffix(m.verb, "MSG") && len(m.args) == 3 &&
+		strings.HasPrefix(m.args[2], ackPrefix) && !strings.HasPrefix(m.args[0], "$KV.")
+}
+
+// storedMessage returns the stream and the position of the message that has the given subject for its
+// acknowledgment, as in "JOBS #7". The subject has one of two forms:
+//
+//	$JS.ACK.stream.consumer.deliveries.position.sequence.time.pending
+//	$JS.ACK.domain.account.stream.consumer.deliveries.position.sequence.time.pending[.more]
+func storedMessage(subject string) string {
+	const short = 7 // the tokens of the first form after the prefix
+	tokens := strings.Split(strings.TrimPrefix(subject, ackPrefix), ".")
+	if len(tokens) >= short+2 {
+		tokens = tokens[2:]
+	}
+	if len(tokens) < short {
+		return value(subject, maxValue)
+	}
+	return value(tokens[0], maxValue) + " #" + value(tokens[3], maxValue)
 }
 
 // natsReply describes the reply to an operation.

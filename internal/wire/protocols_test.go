@@ -223,6 +223,11 @@ var natsConversations = []conversation{
 		"[KV.Create] k.1 v -> revision 3", "[KV.Update] k if revision 2 v -> error 10071 wrong", "[KV.Get] k -> revision 3: v",
 		"[KV.Get] k -> revision 3: v", "[JS.CONSUMER.CREATE] k -> OK", "[KV.Delete] k if revision 3", "[KV.Put] k w",
 	}},
+	{name: "NATS consumer", turns: []turn{
+		down("INFO {}\r\n"), up(natsSend("PUB $JS.API.CONSUMER.MSG.NEXT.S.c i", "", "1")),
+		down(natsSend("MSG jobs.mail 1 $JS.ACK.S.c.1.7.3.99.0", "", "job-5"), natsSend("MSG $KV.b.k 2 $JS.ACK.KV_b.w.1.8.1.99.0", "", "v")),
+		up(natsSend("PUB $JS.ACK.S.c.1.7.3.99.0", "", "+WPI"), natsSend("PUB $JS.ACK._.acct.S.c.1.7.3.99.0.x", "", "")),
+	}, want: []string{"[JS.CONSUMER.MSG.NEXT] S.c", "[JS.MSG] S #7 -> jobs.mail job-5", "[JS.WPI] S #7", "[JS.ACK] S #7"}},
 	{name: "NATS TLS", byWrites: true, turns: []turn{down("INFO {}\r\n"), up(clientHello)}, want: []string{"~[TLS]"}},
 }
 

@@ -161,7 +161,7 @@ func (g *Group) scan() {
 		if !q.Background {
 			g.awaited = append(g.awaited, g.scanned)
 		}
-		if g.hooks.Classifier.IsLockRequest(q) {
+		if g.hooks.Classifier.IsLockRequest(q) || q.Pushed {
 			g.mu.Lock()
 			g.replicas[q.Client].state.Asked = q.Sent
 			g.mu.Unlock()

@@ -207,7 +207,8 @@ func (g *Group) shell(ctx context.Context, env *environment, line string, onLine
 
 // record returns the result of the probe after its script has ended. If the script was stopped by
 // an error other than ErrSlowStart or ErrStuck, record returns that error instead. Of the logged
-// requests, the result keeps only the lock's requests and the requests that a fault has hit.
+// requests, the result keeps only the lock's requests, the messages that the server pushed, and the
+// requests that a fault has hit.
 func (g *Group) record() (*executor.Result, error) {
 	slow := errors.Is(g.stopped, ErrSlowStart)
 	if g.stopped != nil && !slow && !errors.Is(g.stopped, ErrStuck) {
@@ -221,7 +222,7 @@ func (g *Group) record() (*executor.Result, error) {
 		}
 	}
 	c := g.hooks.Classifier
-	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && q.Fault == "" })
+	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && !q.Pushed && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
 	// The executor has filled in r.Params, the parameters for the checker. Replace them by the
 	// workload's. Keep only the time at which the run ended and the stalls, because those were

@@ -202,9 +202,9 @@ func kindOf(q wire.Request) string {
 }
 
 // IsLockRequest reports whether q is one of the lock's requests: it matches c.ofLock, is not meant as
-// work, and does more than maintain a connection.
+// work, was really sent by the replica, and does more than maintain a connection.
 func (c *Classifier) IsLockRequest(q wire.Request) bool {
-	return !q.Background && !c.Attempts(q) && c.NamesLock(q)
+	return !q.Background && !q.Pushed && !c.Attempts(q) && c.NamesLock(q)
 }
 
 // NamesLock reports whether q matches c.ofLock, even if q is work.
