@@ -38,7 +38,8 @@ type Event struct {
 	Failure
 	// Lock is the name of the lock.
 	Lock string `json:"lock,omitzero"`
-	// Task is the ID of the task of an OpSubmit or an OpTask.
+	// Task is the ID of the task of an OpSubmit or an OpTask, or of an OpRequest that claims or
+	// acknowledges a task.
 	Task string `json:"task,omitzero"`
 	// Token is the fencing token of the grant, or of the reported Holder. It is 0 if the lock has none.
 	Token uint64 `json:"token,omitzero"`
@@ -104,6 +105,12 @@ type Options struct {
 	Background bool `json:"background,omitzero"`
 	// Fenced, on a read or write, means that the resource compared tokens.
 	Fenced bool `json:"fenced,omitzero"`
+	// Claims, on an OpRequest, means that the server handed Task to the replica, which may not have
+	// got the reply.
+	Claims bool `json:"claims,omitzero"`
+	// Acknowledges, on an OpRequest, means that the replica has now successfully reported Task to the
+	// server as done.
+	Acknowledges bool `json:"acknowledges,omitzero"`
 }
 
 // Failure is what is known about a call that did not succeed.
@@ -140,7 +147,7 @@ func (e *Event) Validate() error {
 	switch misplaced := e.misplacedField(); {
 	case e.Lock == "" && needs != nothing && !e.Op.OfProbe():
 		return errors.New("lock is missing")
-	case e.Task == "" && e.is(anyPhase, OpSubmit, OpTask):
+	case e.Task == "" && e.needsTask():
 		return errors.New("task is missing")
 	case e.Grant == 0 && needsGrant:
 		return fmt.Errorf("%v without a grant", e.Op)
@@ -179,6 +186,11 @@ func (e *Event) is(phases phaseSet, ops ...Op) bool {
 	return phases&(1<<e.Phase) != 0 && slices.Contains(ops, e.Op)
 }
 
+// needsTask reports whether e is an event of a task.
+func (e *Event) needsTask() bool {
+	return e.is(anyPhase, OpSubmit, OpTask) || e.Op == OpRequest && (e.Claims || e.Acknowledges)
+}
+
 // misplacedField returns the name of a field that is set although it does not apply to e, or "".
 func (e *Event) misplacedField() string {
 	calls := []Op{OpAcquire, OpRenew, OpRelease, OpInspect, OpClose}
@@ -191,7 +203,9 @@ func (e *Event) misplacedField() string {
 	check("old_token", e.OldToken != 0, e.is(okOnly, OpAcquire) && e.Mode == Shared)
 	check("holder", e.Holder != nil, e.is(failOnly, OpAcquire) || e.is(okOnly, OpInspect))
 	check("ttl", e.TTL != 0, e.is(failOnly, OpAcquire) || e.is(anyPhase, OpAsk, OpRequest, OpClaim))
-	check("task", e.Task != "", e.is(anyPhase, OpSubmit, OpTask))
+	check("task", e.Task != "", e.needsTask())
+	check("claims", e.Claims, e.Op == OpRequest)
+	check("acknowledges", e.Acknowledges, e.Op == OpRequest && !e.Claims)
 	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)

@@ -72,7 +72,8 @@ const (
 	OpStart
 	// OpRequest (info) records that the client sent a request. Lock is set if the request names the
 	// lock. For a replica, the event records that the server got a request of the replica's lock,
-	// and TTL is the lease that the request states.
+	// and TTL is the lease that the request states. In an application with tasks, the event records
+	// that the replica claimed or acknowledged Task; see Options.Claims and Options.Acknowledges.
 	OpRequest
 	// OpExtend is a manual renewal of Grant: invoke, then ok, fail, or info if the lease has no
 	// such call. The next three operations have the same phases.
@@ -95,7 +96,8 @@ const (
 	// the line.
 	OpOutput
 	// OpClaim records that a replica wrote the record of Lock: ok, or info if the outcome is
-	// unknown. TTL is the lease that the replica took, or 0 if it left the lock free.
+	// unknown. TTL is the lease that the replica took, or 0 if it left the lock free. The claim of a
+	// task is not an OpClaim, but an OpRequest.
 	OpClaim
 	// OpExit records the end of a replica's process: ok for status 0, fail for any other status,
 	// and info if the process was killed.

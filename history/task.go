@@ -37,8 +37,11 @@ type TaskProfile struct {
 	// Ignored is a line of the load's output that Submits does not match, although the line may
 	// name a task.
 	Ignored string `json:"ignored,omitempty"`
-	// Claim has a line for each kind of request that a replica sends just before a task.
+	// Claim has a line for each kind of request with which a replica takes a task.
 	Claim string `json:"claim,omitempty"`
-	// Ack has a line for each kind of request that a replica sends just after a task.
+	// Ack has a line for each kind of request with which a replica reports a task as done.
 	Ack string `json:"ack,omitempty"`
+	// Requeue has a line for each kind of request with which a replica returns the task of a crashed
+	// replica to the queue.
+	Requeue string `json:"requeue,omitempty"`
 }

@@ -1,9 +1,13 @@
 package linearizability_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
@@ -17,6 +21,8 @@ func TestTasks(t *testing.T) {
 		crashes       = "task! c0 20- Task=a; exit! c0 21 info;"
 		submitted     = "submit! c0 19 Task=a;"
 		drain         = "drain! c0 100-251;"
+		claimed       = "request! c0 19 Task=a Claims;"
+		acknowledged  = "request! c0 23 Task=a Acknowledges;"
 		atMostOnce    = "Delivery=at-most-once;"
 
 		twice, mayRepeat = "ran-twice violation", "ran-twice limitation"
@@ -32,8 +38,8 @@ func TestTasks(t *testing.T) {
 		"again, at most once":       {atMostOnce + crashes + second, twice},
 		"two more after one crash":  {crashes + second + "task! c2 61-64 Task=a", twice + ", " + mayRepeat},
 		"cut before the ack":        {first + "cut! c0 33-50;" + second, mayRepeat},
-		"cut long after the task":   {first + "cut! c0 34-50;" + second, twice},
-		"crash long after the task": {first + "exit! c0 34 info;" + second, twice},
+		"cut long after the task":   {first + "cut! c0 124-150; task! c1 160-163 Task=a", twice},
+		"crash long after the task": {first + "exit! c0 124 info; task! c1 160-163 Task=a", twice},
 		"cut long before the task":  {first + "cut! c0 5-9;" + second, twice},
 		"fetched before the cut":    {"submit! c0 4 Task=a;" + first + "cut! c0 5-9;" + second, mayRepeat},
 		"cut of a bystander":        {first + "cut! c2 21-50;" + second, twice},
@@ -50,6 +56,24 @@ func TestTasks(t *testing.T) {
 		"a stall":                   {first + "stall c-1 21-40;" + second, "ran-twice undecided"},
 		"no ends":                   {"Ends=0; task! c0 20- Task=a; cut! c0 40-50; task! c1 60- Task=a;" + drain, mayRepeat},
 
+		"crash before an unseen ack":  {first + "exit! c0 34 info;" + second, mayRepeat},
+		"crash after the ack":         {first + acknowledged + "exit! c0 25 info;" + second, twice},
+		"crash before a late ack":     {"task! c1 5-8 Task=b; request! c1 9 Task=b Acknowledges;" + first + "exit! c0 200 info; task! c1 210-213 Task=a", mayRepeat},
+		"cut before the claim":        {"submit! c0 4 Task=a; cut! c0 5-15;" + claimed + first + acknowledged + second, twice},
+		"cut after an early claim":    {"request! c0 2 Task=a Claims; cut! c0 3-8;" + first + acknowledged + second, mayRepeat},
+		"ack on a broken connection":  {"cut! c0 5-15;" + claimed + first + second, mayRepeat},
+		"claims a task that has run":  {first + "request! c1 40 Task=a Claims; pause! c1 41-59;" + second, twice},
+		"one cut, two repetitions":    {first + "cut! c0 23-23; task! c0 24-27 Task=a;" + second, twice + ", " + mayRepeat},
+		"two faults, two repetitions": {first + "cut! c0 23-23; task! c0 24- Task=a; exit! c0 25 info;" + second, mayRepeat},
+		"a crash while requeuing":     {crashes + "request! c2 40 Task=a Claims; exit! c2 40 info;" + second + "task! c1 64-67 Task=a", mayRepeat},
+		"an outage hits two replicas": {first + "outage! c0 23-40; task! c1 41-44 Task=a; task! c2 60-63 Task=a", mayRepeat},
+		"an earlier stall":            {"stall c-1 5-14;" + first + "task! c1 20-23 Task=a", twice},
+		"a stall within one lease":    {first + claimed + "stall c-1 21-30; task! c1 22-25 Task=a", twice},
+		"a stall after the ack":       {first + acknowledged + "stall c-1 25-50;" + second, twice},
+		"a stall before the line":     {"stall c-1 2-20;" + first + "task! c1 21-24 Task=a", "ran-twice undecided"},
+		"a stall after a prefetch":    {"request! c1 5 Task=a Claims; stall c-1 6-19;" + claimed + first + second, "ran-twice undecided"},
+		"a stall explains one":        {first + "stall c-1 21-40;" + second + "task! c2 60-63 Task=a", twice},
+
 		"lost in a crash":            {crashes + drain, lost},
 		"lost, at most once":         {atMostOnce + crashes + "drain! c0 100-101", mayBeLost},
 		"hangs, at most once":        {atMostOnce + "task! c0 20- Task=a; cut! c1 21-50;" + drain, lost},
@@ -65,6 +89,10 @@ func TestTasks(t *testing.T) {
 		"dropped on its way":         {atMostOnce + submitted + "cut! c0 5-18;" + drain, mayBeLost},
 		"dropped in a brief delay":   {atMostOnce + submitted + "delay! c0 19-21;" + drain, lost},
 		"dropped in a long delay":    {atMostOnce + submitted + "delay! c0 19-31;" + drain, mayBeLost},
+		"gone long before a pause":   {atMostOnce + submitted + "pause! c1 60-70;" + drain, lost},
+		"paused at its turn":         {atMostOnce + "submit! c0 18 Task=b;" + submitted + "task! c0 58-59 Task=b; pause! c1 60-70;" + drain, mayBeLost},
+		"dropped by its holder":      {atMostOnce + submitted + claimed + "exit! c0 90 info;" + drain, mayBeLost},
+		"a bystander crashes":        {atMostOnce + submitted + claimed + "exit! c1 20 info;" + drain, lost},
 		"submitted to no server":     {submitted + "restart! c0 10-30;" + drain, ""},
 		"submitted before a restart": {submitted + "restart! c0 20-30;" + drain, lost},
 		"lost by the server":         {submitted + "lost-write! c0 10-30;" + drain, mayBeLost},
@@ -94,6 +122,76 @@ func TestTasks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A repetition that no stall can explain counts at first sight, so it must not be marked as a matter
+// of timing.
+func TestTaskRepeatedWithinOneLeaseIsCertain(t *testing.T) {
+	const crashed = "task! c0 20- Task=a; exit! c0 21 info;"
+	for script, timing := range map[string]bool{
+		"stall c-1 5-14; task! c0 20-23 Task=a; task! c1 20-23 Task=a":               false,
+		"request! c0 19 Task=a Claims; task! c0 20-23 Task=a; task! c1 22-25 Task=a": false,
+		crashed + "task! c1 40-43 Task=a; task! c2 40-43 Task=a":                     false,
+		"request! c0 19 Task=a Claims; task! c0 20-43 Task=a; task! c1 30-53 Task=a": true,
+	} {
+		p, h := parseTasks(script)
+		symptoms := linearizability.Check(t.Context(), p, h).Symptoms
+		if len(symptoms) == 0 || !symptoms[0].Violates() || symptoms[0].Timing != timing {
+			t.Errorf("%s: got %+v, want a violation with Timing=%v", script, symptoms, timing)
+		}
+	}
+}
+
+func TestTaskFindingSaysWhatItAssumed(t *testing.T) {
+	const (
+		repeated = "task! c0 20-23 Task=a; exit! c0 40 info; task! c1 60-63 Task=a;"
+		requests = "request! c0 19 Task=a Claims; request! c1 59 Task=a Claims; request! c1 64 Task=a Acknowledges"
+	)
+	for script, want := range map[string]int{repeated: 2, repeated + requests: 0} {
+		p, h := parseTasks(script)
+		detail := linearizability.Check(t.Context(), p, h).Symptoms[0].Detail
+		if strings.Count(detail, "assumed") != want {
+			t.Errorf("%s: got %q, want %d assumptions", script, detail, want)
+		}
+	}
+}
+
+func TestEarlierStallChangesNoVerdictOnTask(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		// The task is submitted at 100. The stall ends before any claim can have been under way, which
+		// for an unseen claim is a third of a lease before the run.
+		script := "Delivery=" + rapid.SampledFrom([]string{"at-least-once", "at-most-once"}).Draw(r, "delivery") + "; submit! c0 100 Task=a;"
+		for client := range rapid.SampledFrom([]int{2, 3, 1, 0}).Draw(r, "runs") {
+			claim := rapid.IntRange(100, 140).Draw(r, "claim")
+			begin := claim + rapid.IntRange(0, 12).Draw(r, "wait")
+			end := begin + rapid.IntRange(0, 12).Draw(r, "length")
+			script += fmt.Sprintf("task! c%d %d-%d Task=a;", client, begin, end)
+			if rapid.Bool().Draw(r, "requests") {
+				script += fmt.Sprintf("request! c%d %d Task=a Claims; request! c%[1]d %[3]d Task=a Acknowledges;", client, claim, end+1)
+			}
+		}
+		for _, name := range rapid.SliceOfN(rapid.SampledFrom([]string{"cut! c0", "pause! c1", "delay! c2", "stall c-1"}), 0, 1).Draw(r, "later") {
+			from := rapid.IntRange(101, 150).Draw(r, "from")
+			script += fmt.Sprintf("%s %d-%d;", name, from, from+rapid.IntRange(1, 20).Draw(r, "duration"))
+		}
+		script += "drain! c0 200-400;"
+		end := 96 - rapid.IntRange(0, 20).Draw(r, "gap after the stall")
+		stall := fmt.Sprintf("stall c-1 %d-%d;", end-rapid.IntRange(3, 25).Draw(r, "length of the stall"), end)
+		judge := func(script string) (grades []string) {
+			p, h := parseTasks(script)
+			v := linearizability.Check(t.Context(), p, h)
+			if v.Malformed != "" {
+				r.Fatal(v.Malformed)
+			}
+			for _, s := range v.Symptoms {
+				grades = append(grades, fmt.Sprint(s.Kind, s.Grade, s.Undecided, s.Timing))
+			}
+			return grades
+		}
+		if with, without := judge(stall+script), judge(script); !slices.Equal(with, without) {
+			r.Fatalf("%s: got %q after %s and %q without it", script, with, stall, without)
+		}
+	})
 }
 
 // parseTasks returns the history of three replicas. The script may begin with a field of history.TaskProfile.

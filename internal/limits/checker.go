@@ -293,9 +293,24 @@ func TaskTimeout(p *history.Params) time.Duration {
 	return limit + m.Work.Tasks.Length.D()
 }
 
-// TaskMargin returns the longest time between a replica's claim of a task and the beginning of the
-// task. The same limit applies between the end of the task and its acknowledgment. These delays
-// arise because replicas fetch tasks in advance, and acknowledge them in batches. The margin is one
+// Limits for the requests with which a replica claims and acknowledges a task.
+const (
+	// StepSlack is how long a claim may have been under way before its recorded request, and an
+	// acknowledgment after its recorded request. Either may consist of several requests in a row.
+	StepSlack = 2 * WorkSlack
+
+	// LatestAcknowledgment is how long after its end a task is assumed to be acknowledged, if the
+	// history shows no acknowledgments. It is twice the interval at which Kafka's clients send theirs.
+	LatestAcknowledgment = 10 * time.Second
+)
+
+// TaskLead is how much of its lease a task is assumed to have used up when it begins, if the history
+// shows neither its claim nor its submission. A replica that is running normally renews or uses a
+// lease before it is older than that. So a stall that ended earlier cannot have cost the lease.
+func TaskLead(ttl time.Duration) time.Duration { return renewalInterval(ttl) }
+
+// TaskMargin returns how long before the beginning of a task a replica is assumed to have claimed it,
+// if the history does not show the claim. Replicas may fetch tasks in advance. The margin is one
 // [Timing.Period], but at most StartupTime. p.Profile must not be nil.
 func TaskMargin(p *history.Params) time.Duration {
 	return min(NewTiming(*p.Profile, p.TTL).Period, StartupTime)

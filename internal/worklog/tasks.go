@@ -16,9 +16,10 @@ import (
 // A Task is all that a history says about the task with one ID.
 type Task struct {
 	ID string
-	// Known is the time of the first event of the task.
+	// Known is when the task was first submitted, begun or done.
 	Known time.Duration
-	// Events has the indexes in the history of all events of the task.
+	// Events has the indexes in the history of the submissions, beginnings and ends of the task, and
+	// of its acknowledgments.
 	Events []int
 	// Submissions counts how often the load has submitted the task.
 	Submissions int
@@ -38,6 +39,15 @@ type TaskRun struct {
 	Process *Process
 	// From is when the run began. To is when it was done, or history.Forever if it never was.
 	From, To time.Duration
+	// Claimed is when the process claimed the task for this run, and Acknowledged is when it had
+	// acknowledged the task afterwards. Each is 0 if the history does not show it.
+	Claimed, Acknowledged time.Duration
+}
+
+// A Claim is a request by which a process got a task, or would have got it if the reply had arrived.
+type Claim struct {
+	Process *Process
+	At      time.Duration
 }
 
 // A Process is one life of a replica, from a start to the next exit.
@@ -53,10 +63,15 @@ type Process struct {
 type TaskLog struct {
 	// Tasks are in the order of their first events.
 	Tasks []*Task
+	// Processes are in the order of their starts.
+	Processes []*Process
+	// ShowsAcknowledgments reports that the history has an acknowledgment of some task.
+	ShowsAcknowledgments bool
 
 	byID      map[string]*Task
-	processes map[int]*Process // the latest process of each client
-	events    int              // how many events have been added
+	claims    map[string][]Claim // by the ID of the task: the claims that no run has followed yet
+	processes map[int]*Process   // the latest process of each client
+	events    int                // how many events have been added
 }
 
 // Tasks returns the log of a whole history.
@@ -72,10 +87,12 @@ func Tasks(h history.Events) *TaskLog {
 func (l *TaskLog) Add(e history.Event) {
 	if l.events == 0 {
 		l.byID = map[string]*Task{}
+		l.claims = map[string][]Claim{}
 		l.processes = map[int]*Process{}
 	}
 	if e.Op == history.OpStart || l.processes[e.Client] == nil {
 		l.processes[e.Client] = &Process{Client: e.Client, From: e.Time(), To: history.Forever}
+		l.Processes = append(l.Processes, l.processes[e.Client])
 	}
 	switch p := l.processes[e.Client]; e.Op {
 	case history.OpExit:
@@ -90,9 +107,45 @@ func (l *TaskLog) Add(e history.Event) {
 		}
 		t.Events = append(t.Events, l.events)
 		t.add(e, p)
+		if e.Op == history.OpTask && e.Phase == history.Invoke {
+			t.Runs[len(t.Runs)-1].Claimed = l.takeClaims(t.ID, p)
+		}
+	case history.OpRequest:
+		l.addRequest(e, p)
 	}
 	l.events++
 }
+
+// addRequest records the claim or the acknowledgment e of the process p. A claim does not make its
+// task known, because a scheduler may claim a task long before the task is due.
+func (l *TaskLog) addRequest(e history.Event, p *Process) {
+	switch t := l.byID[e.Task]; {
+	case e.Claims:
+		l.claims[e.Task] = append(l.claims[e.Task], Claim{Process: p, At: e.Time()})
+	case e.Acknowledges && t != nil:
+		l.ShowsAcknowledgments = true
+		t.Events = append(t.Events, l.events)
+		for _, r := range t.Runs {
+			if r.Process == p && r.Acknowledged == 0 {
+				r.Acknowledged = e.Time()
+			}
+		}
+	}
+}
+
+// takeClaims removes the claims of a task by the process p, which has just begun the task. It returns
+// the time of the first of them, or 0 if there is none.
+func (l *TaskLog) takeClaims(id string, p *Process) (first time.Duration) {
+	own := func(c Claim) bool { return c.Process == p }
+	if i := slices.IndexFunc(l.claims[id], own); i >= 0 {
+		first = l.claims[id][i].At
+		l.claims[id] = slices.DeleteFunc(l.claims[id], own)
+	}
+	return first
+}
+
+// Claims returns the claims of a task after which their processes did not begin it.
+func (l *TaskLog) Claims(id string) []Claim { return l.claims[id] }
 
 // add records e, which is a submission of t, or the beginning or the end of a run in the process p.
 func (t *Task) add(e history.Event, p *Process) {
@@ -147,12 +200,37 @@ func (l *TaskLog) BacklogEnd(m history.TaskProfile) (end time.Duration) {
 	return end
 }
 
-// Interrupted returns the last task that a client had begun, and not finished, at a time. It returns nil if there is none.
-func (l *TaskLog) Interrupted(client int, at time.Duration) *Task {
-	for _, t := range slices.Backward(l.Tasks) {
-		if slices.ContainsFunc(t.Runs, func(r *TaskRun) bool { return r.Process.Client == client && r.From <= at && at < r.To }) {
-			return t
+// QueueEmpty returns the first time, from the given time on, at which no submitted task was waiting for
+// its first run. Tasks that never begin do not count, because they may be lost.
+func (l *TaskLog) QueueEmpty(from time.Duration) time.Duration {
+	for _, t := range l.Tasks {
+		if t.Known <= from && len(t.Runs) > 0 {
+			from = max(from, t.Runs[0].From)
+		}
+	}
+	return from
+}
+
+// ProcessAt returns the last process that a client had started by a time, or nil.
+func (l *TaskLog) ProcessAt(client int, at time.Duration) *Process {
+	for _, p := range slices.Backward(l.Processes) {
+		if p.Client == client && p.From <= at {
+			return p
 		}
 	}
 	return nil
+}
+
+// Interrupted returns the last task that the latest process of a client had begun, and not finished,
+// at a time. It also returns that run of the task. Both are nil if there is no such task.
+func (l *TaskLog) Interrupted(client int, at time.Duration) (*Task, *TaskRun) {
+	p := l.ProcessAt(client, at)
+	for _, t := range slices.Backward(l.Tasks) {
+		for _, r := range t.Runs {
+			if r.Process == p && r.From <= at && at < r.To {
+				return t, r
+			}
+		}
+	}
+	return nil, nil
 }

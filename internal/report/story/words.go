@@ -60,6 +60,10 @@ func Describe(e *history.Event) string {
 		return cmp.Or(e.Detail, faultinfo.Ends(*e.Fault), string(e.Fault.Effect)+" ends")
 	case e.Op == history.OpStart, e.Op == history.OpExit:
 		return cmp.Or(e.Detail, e.Op.String()+"s")
+	case e.Claims:
+		return "claims task " + e.Task
+	case e.Acknowledges:
+		return "has acknowledged task " + e.Task
 	case e.Op == history.OpSubmit:
 		return "gets task " + e.Task + " from the load"
 	case e.Op == history.OpTask && e.Phase == history.Invoke:

@@ -172,15 +172,15 @@ func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 // addRedelivery adds the sample of a trial in which the replicas share tasks. The sample is the
 // time from the failure until the interrupted task began again.
 func (t *tally) addRedelivery(r *executor.Result) {
-	switch task, wait := tasks.Redelivery(r); {
-	case task == nil:
+	switch run, wait := tasks.Redelivery(r); {
+	case run == nil:
 		// The failure interrupted no task, so there is no sample.
 	case wait > 0:
 		t.add(wait)
-	case task.Runs[0].To != history.Forever:
+	case run.To != history.Forever:
 		// The task did not begin again, but the replica that had begun it finished it after all,
 		// for example after a pause. The sample is the time until it finished.
-		t.add(task.Runs[0].To - r.Firings[0].At)
+		t.add(run.To - r.Firings[0].At)
 	default:
 		// The task neither began again nor finished before the trial ended.
 		t.addStuck(r.Params.End - r.Firings[0].At)

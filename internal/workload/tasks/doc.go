@@ -35,7 +35,9 @@
 //	steps.go     the scripts: when replicas start, and when faults begin and end
 //	measure.go   the first run, and the profile that is measured from it
 //	events.go    which lines and requests begin or end a task
-//	requests.go  which requests claim or acknowledge a task
+//	requests.go  the kinds of requests at which faults are aimed
+//	requeue.go   the probes that hit a task's return to the queue
+//	traffic.go   adds claims (claims.go) and acknowledgments (acknowledgments.go) to the history
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
 //
 // The remaining three files connect the package to package explore, which schedules the probes and

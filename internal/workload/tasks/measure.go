@@ -90,7 +90,7 @@ func (g *group) measureTasks() (m history.Work) {
 	// excuses a replica that fails before it has worked.
 	failed := func(r *replica.Replica) bool { return r.StatusLocked().Failures > 0 }
 	m.FailsIfHeld = m.Job && slices.ContainsFunc(g.Replicas(), failed)
-	measureRequests(&m.Tasks, requests, runs, g.Secrets())
+	measureRequests(&m.Tasks, newTraffic(requests, &g.tasks.log, g.Secrets()))
 	return m
 }
 
@@ -126,19 +126,30 @@ func (g *group) explainTasks() string {
 	return ""
 }
 
-// Redelivery returns the task that the first fault in r interrupted, and the time from the fault
-// until that task began again. The task is nil if no fault fired, or if the fault's target was not
+// Redelivery returns the task run that the first fault in r interrupted, and the time from the fault
+// until that task began again. The task run is nil if no fault fired, or if the fault's target was not
 // running a task. The time is 0 if the task never began again.
-func Redelivery(r *executor.Result) (t *worklog.Task, wait time.Duration) {
+func Redelivery(r *executor.Result) (interrupted *worklog.TaskRun, wait time.Duration) {
 	if len(r.Firings) == 0 {
 		return nil, 0
 	}
 	f := r.Firings[0]
-	t = worklog.Tasks(r.History).Interrupted(f.Fault.Target, f.At)
-	if t == nil || len(t.Runs) == 1 {
-		return t, 0
+	t, run := worklog.Tasks(r.History).Interrupted(f.Fault.Target, f.At)
+	if t == nil {
+		return nil, 0
 	}
-	return t, max(0, t.Runs[1].From-f.At)
+	if next := runAfter(t, f.At); next != nil {
+		wait = next.From - f.At
+	}
+	return run, wait
+}
+
+// runAfter returns the first run of t that began after the given time, or nil.
+func runAfter(t *worklog.Task, at time.Duration) *worklog.TaskRun {
+	if i := slices.IndexFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.From > at }); i >= 0 {
+		return t.Runs[i]
+	}
+	return nil
 }
 
 // TooShort reports whether the profile shows that tasks are too short for a fault to hit them. A
@@ -158,9 +169,9 @@ func missedTask(r *executor.Result) bool {
 	if p.Point.Step != Work || p.Fault.AtRequest() || TooShort(p.Profile.Work.Tasks) {
 		return false
 	}
-	t, _ := Redelivery(r)
+	run, _ := Redelivery(r)
 	// The fault missed if the victim was running no task. A crash also missed if the victim still
 	// finished its task, in the moment between the injection of the crash and the death of its
 	// process.
-	return t == nil || p.Fault.Effect == fault.Crash && t.Runs[0].To != history.Forever
+	return run == nil || p.Fault.Effect == fault.Crash && run.To != history.Forever
 }

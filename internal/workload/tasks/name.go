@@ -83,10 +83,11 @@ func (Workload) Grouping() workload.Grouping {
 
 // taskMoments maps each step to the words for it in the title of a finding.
 var taskMoments = map[string]string{
-	Idle:  " between tasks",
-	Claim: " in the claim",
-	Work:  " during a task",
-	Ack:   " in the acknowledgment",
+	Idle:    " between tasks",
+	Claim:   " in the claim",
+	Work:    " during a task",
+	Ack:     " in the acknowledgment",
+	Requeue: " while a dead replica's task is requeued",
 }
 
 // Describe returns the title of a finding, and advice on what to do about it. The finding is

@@ -55,6 +55,7 @@ func MeasureCrash(
 	m.Takeover = cmp.Or(history.Duration(wait), s.TTL)
 	m.Permanent = wait == 0
 	m.Lease = m.Takeover
+	m.Work.Tasks.Requeue = measureRequeue(crash)
 	return crash, nil
 }
 

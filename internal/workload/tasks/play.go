@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -38,13 +39,14 @@ func Play(
 	}
 	return g.Play(ctx, backends, l, replica.Hooks{
 		Classifier:   g.requests,
-		ClassOf:      chooseRequests(*g.probe, g.Secrets()),
+		ClassOf:      g.chooseRequests(),
 		Script:       g.play,
 		Line:         g.noteLine,
 		Request:      g.noteRequest,
 		Event:        func(e history.Event) { g.tasks.log.Add(e) },
 		LoadLine:     g.readLoad,
 		LoadMustWait: g.loadMustWait,
+		Complete:     g.completeHistory,
 		Assess: func(r *executor.Result) {
 			if missedTask(r) {
 				r.Outcome.Status = executor.ProbeNotReached
@@ -85,6 +87,9 @@ type group struct {
 	tasks taskTracker
 	// load is the state of the user's --load command.
 	load load
+	// orphan is the ID of the task whose replica the script has crashed, as the log of requests shows it.
+	// It is set only in the step Requeue.
+	orphan atomic.Pointer[string]
 }
 
 // newGroup returns the group for the probe of s. It returns an error if the application cannot run on
@@ -94,7 +99,7 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(app.Validate(), replica.Validate(*s.Probe, Idle, Claim, Work, Ack, replica.Server)); err != nil {
+	if err := cmp.Or(app.Validate(), replica.Validate(*s.Probe, Idle, Claim, Work, Ack, Requeue, replica.Server)); err != nil {
 		return nil, err
 	}
 	g := &group{Group: replicas, app: app, probe: replicas.Probe(), lease: Params(s).TTL}

@@ -4,6 +4,7 @@ package tasks
 // fault, the step at which the fault begins, and a reaction. steps.go plays the probes.
 
 import (
+	"strings"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -28,6 +29,9 @@ const (
 	Work = "work"
 	// Ack means that the fault hits one of the requests with which the victim acknowledges a task.
 	Ack = "ack"
+	// Requeue means that a replica has crashed during a task, and that the fault then hits one of the
+	// requests with which another replica returns that task to the queue.
+	Requeue = "requeue"
 )
 
 // In a probe with the reaction "resets", the fault is a partition, and the script also resets the
@@ -47,8 +51,9 @@ var taskEffects = map[string][]fault.Effect{
 	Idle: {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
 	// The effects in the step Claim all begin after the server has replied. A request that claims a
 	// task looks just like a poll that finds none, so only the reply shows which request to hit.
-	Claim: {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
-	Ack:   {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
+	Claim:   {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},
+	Ack:     {fault.Crash, fault.ResetRequest, fault.ResetReply, fault.DelayRequest},
+	Requeue: {fault.Crash},
 }
 
 // Probes returns all probes with a fault for an application with tasks. p must come from the
@@ -69,11 +74,19 @@ func Probes(p history.Params) (probes []script.Probe) {
 			probes = append(probes, probesAtTime(f, script.Point{Step: replica.Server}, lease)...)
 		}
 	}
-	// Add the faults at each request of a claim and of an acknowledgment.
-	for _, step := range []string{Claim, Ack} {
-		for i := range Requests(p.Profile.Work.Tasks, step) {
+	// Add the faults at each request of a claim, of an acknowledgment and of a task's return to the queue.
+	for _, step := range []string{Claim, Ack, Requeue} {
+		for i, kind := range Requests(p.Profile.Work.Tasks, step) {
 			for _, effect := range taskEffects[step] {
-				probes = append(probes, probeAtRequest(effect, script.Point{Step: step, Index: i + 1}))
+				probe := probeAtRequest(effect, script.Point{Step: step, Index: i + 1})
+				switch {
+				case !strings.HasSuffix(kind, noReply):
+				case effect == fault.ResetReply:
+					continue
+				case effect == fault.Crash:
+					probe.Fault.Moment = fault.Sent
+				}
+				probes = append(probes, probe)
 			}
 		}
 	}

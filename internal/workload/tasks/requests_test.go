@@ -1,46 +1,195 @@
 package tasks
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/sim"
 )
 
-func TestTaskRequestsAreMeasured(t *testing.T) {
-	var requests []wire.Request
-	var runs []*worklog.TaskRun
-	for i := range 6 {
-		at := func(ms int) time.Duration { return time.Duration(1000*i+ms) * time.Millisecond }
-		send := func(ms int, op, arguments, reply string) {
-			requests = append(requests, wire.Request{Op: op, Text: op + " " + arguments, Reply: reply, Sent: at(ms), Answered: at(ms + 1)})
-		}
-		for ms := 0; ms < 300; ms += 100 {
-			send(ms, "EVALSHA 12ab", "jobs", "[]")
-		}
-		// The log may not know a script, and the fields of a reply come in any order.
-		send(300, "EVALSHA 12ab", []string{"(pop (one) set) jobs", "jobs"}[i%2], []string{"[name mail]", "[delay 0]"}[i%2])
-		runs = append(runs, &worklog.TaskRun{Process: new(worklog.Process), From: at(310), To: at(600)})
-		send(400, "EXPIRE", fmt.Sprint("job:", i+1), "1")
-		send(450, "ZRANGE", "due", "[]")
-		send(500, "ZRANGE", "due", "[mail]")
-		send(601, "MULTI", "", "OK")
-		send(602, "DEL", fmt.Sprint("job:", i+1), "QUEUED")
-		send(603, "EXEC", "", "[1]")
+// A recording is a made-up run of one replica, which takes a task each second.
+type recording struct {
+	requests []wire.Request
+	events   history.Events
+	// id is the ID of the current task, and also the second in which that task runs.
+	id int
+}
+
+// record calls the function "each" for the tasks 1 to 6. Each task runs from 310ms to 600ms into its
+// second.
+func record(each func(*recording)) *recording {
+	r := &recording{events: history.Events{{Op: history.OpStart}}}
+	for r.id = 1; r.id <= 6; r.id++ {
+		r.task(310, history.Invoke)
+		r.task(600, history.OK)
+		each(r)
 	}
-	m := history.TaskProfile{Ends: true}
-	for _, late := range []time.Duration{0, limits.WorkSlack / 2} {
-		for _, r := range runs {
-			r.To += late
+	slices.SortStableFunc(r.requests, func(a, b wire.Request) int { return cmp.Compare(a.Sent, b.Sent) })
+	return r
+}
+
+func (r *recording) at(ms int) time.Duration { return time.Duration(1000*r.id+ms) * time.Millisecond }
+
+func (r *recording) task(ms int, phase history.Phase) {
+	r.events = append(r.events, history.Event{At: int64(r.at(ms)), Op: history.OpTask, Phase: phase, Task: fmt.Sprint(r.id)})
+}
+
+// send adds a request such as "DEL job:ID -> 1", in which ID stands for the current task. Its reply, if
+// any, comes a millisecond later.
+func (r *recording) send(ms int, line string) *wire.Request {
+	text, reply, answered := strings.Cut(strings.ReplaceAll(line, "ID", fmt.Sprint(r.id)), " -> ")
+	q := wire.Request{Op: strings.Fields(text)[0], Text: text, Reply: reply, Sent: r.at(ms), Delivered: r.at(ms)}
+	if answered {
+		q.Answered = r.at(ms + 1)
+	}
+	r.requests = append(r.requests, q)
+	return &r.requests[len(r.requests)-1]
+}
+
+func (r *recording) traffic() *traffic {
+	return newTraffic(r.requests, worklog.Tasks(historytest.Sort(r.events)), redact.FromProcess())
+}
+
+func TestTaskRequestsAreMeasured(t *testing.T) {
+	for name, c := range map[string]struct {
+		each       func(*recording)
+		claim, ack string
+	}{
+		"polls and a transaction": {func(r *recording) {
+			for ms := 0; ms < 300; ms += 100 {
+				r.send(ms, "EVALSHA jobs -> []")
+			}
+			// The log may not know a script, and the fields of a reply come in any order.
+			r.send(300, []string{"EVALSHA (pop (one) set) jobs -> [name mail]", "EVALSHA jobs -> [delay 0]"}[r.id%2])
+			r.send(400, "EXPIRE job:ID -> OK")
+			r.send(450, "ZRANGE due -> []")
+			r.send(500, "ZRANGE due -> [mail]")
+			// The end of every other task is recorded after its acknowledgment.
+			for i, line := range []string{"MULTI -> OK", "DEL job:ID -> QUEUED", "EXEC -> [OK]"} {
+				r.send(601+i-25*(r.id%2), line)
+			}
+		}, "ZRANGE: due\nEVAL: jobs", "EXEC: , after DEL: job:#"},
+		"a poll that shows the ID": {func(r *recording) {
+			for ms := -300; ms < 0; ms += 80 {
+				r.send(ms, "GET next -> ID")
+			}
+		}, "GET: next", ""},
+		"a read before an early claim": {func(r *recording) {
+			for ms := -290; ms <= 0; ms += 90 {
+				r.send(ms, "GET next -> noon")
+			}
+			r.send(-18, "EVAL take -> OK")
+			r.send(400, "EVAL take -> 0")
+		}, "GET: next\nEVAL: take", ""},
+		"batches": {func(r *recording) {
+			r.send(300, "RPOP ready -> ID")
+			if batch := map[int]string{2: "1/a1 2/a2", 3: "3/a3", 6: "4/a4 5/a5 6/a6"}[r.id]; batch != "" {
+				r.send(990, "ZREM leased "+batch+" -> OK")
+			}
+		}, "RPOP: ready", "ZREM: leased #"},
+		"pushed messages": {func(r *recording) {
+			r.send(300, "JS.MSG S #1ID -> job-ID").Pushed = true
+			r.send(601, "JS.ACK S #1ID")
+		}, "JS.MSG: S ##", "JS.ACK: S ##" + noReply},
+	} {
+		m := history.TaskProfile{Ends: true}
+		measureRequests(&m, record(c.each).traffic())
+		if m.Claim != c.claim || m.Ack != c.ack {
+			t.Errorf("%s: got the claim %q and the acknowledgment %q", name, m.Claim, m.Ack)
 		}
-		measureRequests(&m, requests, runs, redact.FromProcess())
-		if m.Claim != "ZRANGE: due\nEVAL 12ab: jobs" || m.Ack != "EXEC: , after DEL: job:#" {
-			t.Errorf("with ends recorded %v late, got the claim %q and the acknowledgment %q", late, m.Claim, m.Ack)
+	}
+}
+
+func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
+	// Each case gives the times of the claim and the acknowledgment of task 4, or 0 if there is none.
+	for name, c := range map[string]struct {
+		each       func(*recording)
+		claim, ack int
+	}{
+		"plain, with a heartbeat": {func(r *recording) {
+			r.send(300, "EVAL take -> [ID/a1]")
+			r.send(400, "EVAL beat ID/a1 -> nil")
+			r.send(590, "ZREM leased ID/a1 -> 1")
+			r.send(592, "EVAL take -> []")
+		}, 4301, 4600},
+		"a lost acknowledgment": {func(r *recording) {
+			r.send(300, "RPOP ready -> ID")
+			if q := r.send(601, "ZREM leased ID -> 1"); r.id == 4 {
+				q.Answered = 0
+			}
+		}, 4301, 0},
+		"prefetched, and acknowledged in batches": {func(r *recording) {
+			if r.id%3 == 0 {
+				r.send(800, fmt.Sprintf("ZREM leased %d %d ID -> OK", r.id-2, r.id-1))
+			} else if r.id%3 == 1 {
+				r.send(300, fmt.Sprintf("RPOP ready -> [ID %d %d]", r.id+1, r.id+2))
+			}
+			r.send(610, "RPOP ready -> []")
+			for ms := 0; ms < 1000; ms += 200 {
+				r.send(ms, fmt.Sprintf("EVAL beat ID %d -> nil", r.id-1))
+			}
+		}, 4301, 6800},
+		"no IDs": {func(r *recording) {
+			r.send(300, "EVAL read -> mail")
+			r.send(601, "EVAL commit 10ID -> OK")
+		}, 0, 5300},
+		"a result at once, and a late commit": {func(r *recording) {
+			r.send(601, "SET result:ID -> OK")
+			if r.id%3 == 0 {
+				r.send(700, "SET offset 10ID -> OK")
+			}
+		}, 0, 6700},
+		"only polls and counts": {func(r *recording) {
+			r.send(100, "LLEN ready -> 4")
+			r.send(700, "LLEN ready -> 0.ID")
+		}, 0, 0},
+		"the ID is read late": {func(r *recording) {
+			r.send(10, "RPOP ready -> nil")
+			r.send(20, "RPOP ready -> row")
+			r.send(300, "GET row -> ID")
+		}, 4021, 0},
+	} {
+		x := record(c.each).traffic()
+		when := func(events history.Events) int {
+			if i := slices.IndexFunc(events, func(e history.Event) bool { return e.Task == "4" }); i >= 0 {
+				return int(events[i].Time().Milliseconds())
+			}
+			return 0
 		}
+		claim := when(x.claims())
+		ack := when(x.acknowledgments(func(*request) bool { return false }))
+		if claim != c.claim || ack != c.ack {
+			t.Errorf("%s: got the claim at %d and the acknowledgment at %d", name, claim, ack)
+		}
+	}
+}
+
+// The crash interrupts the second run of the task, and not the first.
+func TestRedeliveryFollowsTheInterruptedRun(t *testing.T) {
+	_, h := historytest.Parse("task! c1 10-20 Task=a; task! c0 30- Task=a; exit! c0 40 info; task! c2 90-95 Task=a")
+	r := &executor.Result{History: h, Firings: []sim.Firing{{Fault: fault.Fault{Effect: fault.Crash}, At: 40}}}
+	if run, wait := Redelivery(r); run == nil || run.From != 30 || wait != 50 {
+		t.Errorf("got the run %+v and the wait %d", run, wait)
+	}
+
+	r.Params.Profile = &history.Profile{Work: history.Work{Tasks: history.TaskProfile{Claim: "RPOP: ready"}}}
+	for i, line := range []string{"ZRANGE leased -> [a]", "ZREM leased b -> 1", "ZREM leased a -> 1", "RPUSH ready a -> 1", "RPOP ready -> a"} {
+		text, reply, _ := strings.Cut(line, " -> ")
+		at := time.Duration(50 + i)
+		r.Requests = append(r.Requests, wire.Request{Op: strings.Fields(text)[0], Text: text, Reply: reply, Sent: at, Answered: at})
+	}
+	if got := measureRequeue(r); got != "ZRANGE: leased\nZREM: leased a\nRPUSH: ready a" {
+		t.Errorf("got the step %q", got)
 	}
 }

@@ -52,17 +52,16 @@ func (g *group) steps() {
 		g.drain()
 		return
 	}
-	// Let some tasks finish well before the fault. If a task runs again after finishing just before a
-	// fault, the checker may excuse that, because the fault may have blocked its acknowledgment. A
-	// task that finished well before has no such excuse, so a second task run is a violation.
+	// Let some tasks be finished and acknowledged before the fault. The fault is no excuse for running
+	// those tasks again.
 	g.Wait(limits.TaskMargin(g.Params()))
 	g.WaitBySeed(g.period())
-	g.disturbTask()
+	victim := g.disturbTask()
 	// Leave time for the victim's claims to expire, and for another replica to begin those tasks
 	// again.
 	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
-	g.tryEachAlone()
+	g.tryEachAlone(victim)
 }
 
 // "period" returns how long a task may stay claimed by a replica that has died. That is one ttl, or
@@ -146,7 +145,8 @@ func (g *group) awaitIdle(r *replica.Replica) {
 	m := g.probe.Profile.Work
 	g.poll(limits.TaskMargin(g.Params())+m.Tasks.Length.D(), func(l *worklog.TaskLog) bool {
 		recently := g.Now() - 2*limits.WorkSlack
-		return r.StatusLocked().Progress < recently && (!m.Tasks.Ends || l.Interrupted(r.Index(), recently) == nil)
+		running, _ := l.Interrupted(r.Index(), recently)
+		return r.StatusLocked().Progress < recently && (!m.Tasks.Ends || running == nil)
 	})
 }
 
@@ -169,19 +169,43 @@ const races = 5
 // disturbTask injects the probe's fault, lets it last for as long as its effect and reaction
 // require, and ends it. It then restarts the victim, unless the probe says that the victim stays
 // down. A brief delay (script.Brief) needs no restart, and is injected several times; see races.
-func (g *group) disturbTask() {
-	if g.probe.Reaction == script.Brief {
+// disturbTask returns the last victim.
+func (g *group) disturbTask() (victim *replica.Replica) {
+	var end func()
+	switch {
+	case g.probe.Point.Step == Requeue:
+		return g.disturbRequeue()
+	case g.probe.Reaction == script.Brief:
 		for range races {
-			_, end := g.strike()
+			victim, end = g.strike()
 			g.Driver().Sleep(timing.RaceDelay(g.lease))
 			end()
 		}
-		return
+		return victim
 	}
-	victim, end := g.strike()
+	victim, end = g.strike()
+	struck := g.Now()
+	g.endure(victim, end)
+	if !StaysDown(*g.probe) {
+		g.Restart(victim)
+	}
+	// If Takeover is still 0, this run must measure how soon an interrupted task begins again.
+	// Without --ttl, the script's other waits are based on a guess at the lease, and may end before
+	// that happens. So wait until the victim's task ends or begins again.
+	if g.probe.Profile.Takeover == 0 && g.app.TTL == 0 {
+		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
+			t, _ := l.Interrupted(victim.Index(), struck)
+			return t == nil || t.Done || runAfter(t, struck) != nil
+		})
+	}
+	return victim
+}
+
+// endure lets the probe's fault last for as long as its effect and reaction require, and then calls
+// the function "end", which ends the fault.
+func (g *group) endure(victim *replica.Replica, end func()) {
 	f := g.probe.Fault
 	m := g.probe.Profile
-	struck := g.Now()
 	// Decide how long the fault lasts. The default, in the variable "lasts", is long enough for the
 	// victim's claims to expire and for other replicas to take its tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
@@ -220,18 +244,6 @@ func (g *group) disturbTask() {
 		g.Wait(lasts)
 	}
 	end()
-	if !StaysDown(*g.probe) {
-		g.Restart(victim)
-	}
-	// If m.Takeover is still 0, this is the run of MeasureCrash, which measures how soon an interrupted
-	// task begins again. Without --ttl, the script's other waits are based on a guess at the lease, and
-	// may end before that happens. So wait until the victim's task ends or begins again.
-	if m.Takeover == 0 && g.app.TTL == 0 {
-		g.poll(limits.TaskTimeout(g.Params()), func(l *worklog.TaskLog) bool {
-			t := l.Interrupted(victim.Index(), struck)
-			return t == nil || t.Done || len(t.Runs) > 1
-		})
-	}
 }
 
 // delayNextAck briefly delays the next acknowledgment of any replica, and reports whether an
@@ -349,34 +361,37 @@ func (g *group) drain() {
 	}
 }
 
-// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is
-// meant to stay down. It ends when every replica has taken a task, or when no task begins in time.
-func (g *group) tryEachAlone() {
+// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is meant to
+// stay down. It ends with one replica that must take tasks alone. That is the victim, unless the victim
+// is down or leaves no task to the others.
+//
+// A replica that takes tasks beside others may still depend on them. For example, the fault has ended
+// the thread with which c0 schedules tasks, but c0 goes on running the tasks that c1 schedules.
+func (g *group) tryEachAlone(victim *replica.Replica) {
 	since := g.Now()
-	// "left" lists the replicas to test: those that are not meant to stay down.
+	// "left" lists the replicas that are still running.
 	left := slices.DeleteFunc(slices.Clone(g.Replicas()), func(r *replica.Replica) bool { return !r.Wanted() })
-	took := func(r *replica.Replica) bool { return r.Status().Progress > since }
-	for g.Stopped() == nil && g.Driver().Err() == nil {
-		// Allow two tasks for each replica, and return as soon as every replica has taken one.
+	untested := func(r *replica.Replica) bool { return r.Status().Progress <= since }
+	for len(left) > 1 && g.Stopped() == nil && g.Driver().Err() == nil {
+		// Allow two tasks for each replica. A healthy replica may get none, merely because the others
+		// are faster.
 		for range 2 * len(left) {
-			g.nextTaker(left...)
-			if !slices.ContainsFunc(left, func(r *replica.Replica) bool { return !took(r) }) {
-				return
+			if slices.ContainsFunc(left, untested) {
+				g.nextTaker(left...)
 			}
 		}
-		// A healthy replica may have got no task merely because the others are faster. So kill the
-		// replicas that have taken one, which leaves the next tasks to the rest. Try to kill each between
+		// Kill a replica that has taken a task, which leaves the next tasks to the rest. Kill it between
 		// tasks, so that no task is interrupted.
-		left = slices.DeleteFunc(left, func(r *replica.Replica) bool {
-			if !took(r) {
-				return false
-			}
-			g.awaitIdle(r)
-			g.Kill(r)
-			return true
-		})
-		if len(left) == 0 {
-			return
+		i := slices.IndexFunc(left, func(r *replica.Replica) bool { return r != victim && !untested(r) })
+		if i < 0 {
+			i = max(0, slices.Index(left, victim))
 		}
+		g.awaitIdle(left[i])
+		g.Kill(left[i])
+		left = slices.Delete(left, i, i+1)
+	}
+	// The last replica may still get one task with the help of those that have just died, so wait for two.
+	for range 2 {
+		g.nextTaker(left...)
 	}
 }

@@ -56,7 +56,15 @@ func worker(bug, address, queue string) {
 	if id, err := os.ReadFile(note); err == nil && bug == "remembers" {
 		fmt.Printf("begin %s\nend %[1]s\n", id)
 	}
+	failed := false
 	for ; ; time.Sleep(taskLength / 10) {
+		if bug == "follows" { // after an error, it takes tasks only while another worker is running
+			reply, err := apptest.AskWithin(time.Minute, address, "OTHERS", queue, fmt.Sprint(os.Getpid()))
+			failed = failed || err != nil
+			if failed && reply != "+OK" {
+				continue
+			}
+		}
 		reply, err := apptest.AskWithin(time.Minute, address, take, queue, "next")
 		if err != nil && bug == "gives-up" {
 			time.Sleep(time.Hour)
@@ -80,6 +88,7 @@ func startQueue(t *testing.T) string {
 	t.Cleanup(func() { l.Close() })
 	var mu sync.Mutex
 	queues, hidden := map[string][]string{}, map[string]time.Time{}
+	lastWorker := map[string]string{} // by queue, the last worker to send OTHERS
 	hides := map[string]time.Duration{"CLAIM": apptest.Lease, "POP": time.Hour}
 	serve := func(conn net.Conn) {
 		defer conn.Close()
@@ -93,6 +102,10 @@ func startQueue(t *testing.T) string {
 		switch i := slices.IndexFunc(queues[queue], func(id string) bool { return time.Now().After(hidden[queue+id]) }); {
 		case op == "PUSH":
 			queues[queue] = append(queues[queue], id)
+		case op == "OTHERS" && lastWorker[queue] == id:
+			reply = "$-1"
+		case op == "OTHERS":
+			lastWorker[queue] = id
 		case op == "ACK":
 			hidden[queue+id] = time.Now().Add(time.Hour)
 		case i < 0:
@@ -151,12 +164,13 @@ func TestTasksUnderFaults(t *testing.T) {
 		only, want string
 	}
 	apptest.SideBySide(t, map[string]test{
-		"correct":              {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
-		"not at most once":     {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
-		"loses a reply":        {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
-		"needs a restart":      {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
-		"may lose":             {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
-		"hidden by the others": {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"correct":               {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
+		"not at most once":      {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
+		"loses a reply":         {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
+		"needs a restart":       {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
+		"may lose":              {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
+		"depends on the others": {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"hidden by the others":  {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 	}, func(t *testing.T, _ string, c test) {
 		a := workers(c.bug)
 		a.Delivery = c.delivery

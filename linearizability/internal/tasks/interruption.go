@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
@@ -16,60 +15,147 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// The function "held" returns the longest span in which the process that made the attempt r can
-// have owned the task t. A process owns a task from when it claims the task until it acknowledges
-// it. The history shows neither of these requests. So the span is the attempt plus a margin at both
-// ends, limited to the life of the process.
-func held(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun) index.Span {
-	margin := limits.TaskMargin(&p.Params)
-	claimed := r.From - margin
-	if t.Submissions > 0 { // the process may have fetched the task as soon as it was submitted
-		claimed = min(claimed, t.Known)
-	}
-	return index.Span{From: max(claimed, r.Process.From), To: min(r.To+margin, r.Process.To)}
+// A cause is something that happened to one replica, and that can make a correct queue repeat a task
+// once. A fault of the server is a separate cause at each replica. Exactly one of the first three
+// fields is set.
+type cause struct {
+	// fault is a fault after which the process goes on.
+	fault *timeline.Fault
+	// ended is a process that was killed, was told to stop, or failed.
+	ended *worklog.Process
+	// stalledFrom is the start of a possession in which the host stalled.
+	stalledFrom time.Duration
+	// client is the replica.
+	client int
 }
 
-// interrupted reports whether the process that made the attempt r may have been kept from telling
-// the server that it was still running the task t, or that it had finished t. The server may then
-// give t to another process. The cause may be a failure of the process, a long stall or a fault. A
-// cause counts only while the process owns the task, and only up to the time given by the last
-// parameter.
-func interrupted(p *timeline.Pass, t *worklog.Task, r *worklog.TaskRun, before time.Duration) bool {
-	has := held(p, t, r)
-	has.To = min(has.To, before)
-	if r.Process.Failed && r.Process.To <= has.To {
-		return true
-	}
-	return stalled(p, has.From, has.To) || slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+// interruptions returns the causes that may have kept a process from telling the server that it still
+// had a task, or that it had finished the task. The server may then give the task to another process.
+func interruptions(p *timeline.Pass, has possession) (causes []cause) {
+	process := has.process
+	ended := process.Failed && process.To <= has.To
+	for i, f := range p.Faults {
 		switch {
-		case !f.Hits(r.Process.Client), harmless(p, f):
-			return false
+		case !f.Hits(process.Client):
 		case f.Impact() == faulttable.Kills:
-			// Only the instant of a kill counts. The span of f may reach into the life of the replica's
-			// next process, but the kill does that process no harm.
-			return has.Overlaps(f.From, f.From)
-		case isolates(f) && f.From < has.From && r.From < f.To:
-			// The process began the task without a claim, which the fault does not excuse. For example,
-			// c0 is cut off from the server, and much later, while still cut off, it begins the task. c0
-			// cannot have claimed the task during the fault. Nor can it have done so earlier, because the
-			// fault began before has.From, the earliest possible time of the claim.
-			return false
+			// A process that has been told to stop may drop any task from then on. The span of f may
+			// reach into the life of the replica's next process, but f does that process no harm.
+			ended = ended || process.From <= f.From && f.From <= has.To
+		case hinders(p, f) && reaches(p, f, has):
+			causes = append(causes, cause{fault: &p.Faults[i], client: process.Client})
 		}
-		return f.Overlaps(has.From, has.To)
-	})
+	}
+	if ended {
+		causes = append(causes, cause{ended: process, client: process.Client})
+	}
+	return causes
 }
 
-// harmless reports whether f gives a correct queue no reason to repeat or lose a task. That is true
-// if f only makes a replica's clock wrong, or is a delay so brief that the replica can still tell
-// the server in time that it is running its task.
-func harmless(p *timeline.Pass, f timeline.Fault) bool {
-	return f.Impact() == faulttable.Skews || f.Impact() == faulttable.Delays && p.IsBrief(f)
+// hinders reports whether f can keep a process that lives on from reaching the server in time. A
+// wrong clock cannot. Nor can a delay so brief that the replica can still renew its claims.
+func hinders(p *timeline.Pass, f timeline.Fault) bool {
+	brief := f.Impact() == faulttable.Delays && p.IsBrief(f)
+	return !brief && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
 }
 
-// stalled reports whether a long stall of the host overlaps the interval [from, to]. A long stall
-// acts like a pause of every replica; see [limits.LongStall].
-func stalled(p *timeline.Pass, from, to time.Duration) bool {
-	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.Overlaps(from, to) })
+// reaches reports whether the fault f, which hits the process of the possession, can have affected
+// that possession.
+func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
+	if isolates(f) && f.From < has.From && has.needed < f.To && has.began {
+		// The process began the task without a claim, which the fault does not excuse. For example, c0
+		// is cut off from the server, and much later, while still cut off, it begins the task. c0 cannot
+		// have claimed the task during the fault. Nor can it have done so before the fault, because
+		// has.From is the earliest possible time of the claim.
+		return false
+	}
+	from := has.From
+	breaksConnections := f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Outage
+	if breaksConnections && !has.acknowledged {
+		// A client may notice a broken connection only when it next uses that connection. For example, a
+		// fault breaks both connections of c0. c0 reopens one to claim a task, and then sends the
+		// acknowledgment or a renewal on the other, where it is lost.
+		from = max(min(from, has.needed-limits.TaskMargin(&p.Params)), has.process.From)
+	}
+	return f.Overlaps(from, has.To)
+}
+
+// stalled reports whether the host stalled during the possession for so long that the process may have
+// missed a renewal or a reply. Stalls outside the possession do not add to that time.
+func stalled(p *timeline.Pass, has possession) bool {
+	during := *p
+	during.Stalls = nil
+	for _, s := range p.Stalls {
+		if part := (index.Span{From: max(s.From, has.leased), To: min(s.To, has.To)}); part.From < part.To {
+			during.Stalls = append(during.Stalls, part)
+		}
+	}
+	return len(during.LongStalls()) > 0
+}
+
+// explainedRepeats returns how many of the given attempts at the task t can be repetitions that a fault
+// or a stall has caused. There must be at least two attempts.
+//
+// Each repetition needs an interrupted attempt of its own, and a cause of its own. For example, c0's
+// acknowledgment is lost, and both c1 and c2 run the task again. Only one of them is explained.
+func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun) int {
+	last := len(runs) - 1
+	causes := make([][]cause, len(runs))
+	for i, r := range runs {
+		// An interruption explains another attempt only if it came before that attempt began. That is
+		// possible even for the last attempt: c0 claims the task and is paused, c1 runs the task, and
+		// then c0 resumes and runs it too.
+		other := runs[last].From
+		if i == last {
+			other = runs[last-1].From
+		}
+		has := possessionOf(p, log, t, r)
+		has.To = min(has.To, other)
+		has.acknowledged = has.acknowledged && r.Acknowledged <= other
+		if has.To < has.From {
+			continue
+		}
+		causes[i] = interruptions(p, has)
+		// A stall only makes time pass, so it explains nothing unless the lease could have run out.
+		if other-has.leased >= limits.ShortestRenewedLease(p.TTL) && stalled(p, has) {
+			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
+		}
+	}
+	// A process may also take an interrupted task only to return it to the queue. If that process is
+	// interrupted in turn, the task may be returned twice.
+	for _, c := range log.Claims(t.ID) {
+		acknowledged := slices.ContainsFunc(runs, func(r *worklog.TaskRun) bool { return 0 < r.Acknowledged && r.Acknowledged < c.At })
+		if runs[0].From < c.At && c.At < runs[last].From && !acknowledged {
+			causes = append(causes, interruptions(p, possessionFrom(p, c, runs[last].From)))
+		}
+	}
+	return countPairs(causes)
+}
+
+// countPairs returns the greatest number of attempts that can each be given a different one of their
+// causes. causes[i] lists the causes of attempt i.
+func countPairs(causes [][]cause) (pairs int) {
+	owner := map[cause]int{} // the attempt to which each cause has been given
+	// "give" finds a cause for an attempt. If all are taken, it asks their owners to find another.
+	var give func(attempt int, tried map[cause]bool) bool
+	give = func(attempt int, tried map[cause]bool) bool {
+		for _, c := range causes[attempt] {
+			if tried[c] {
+				continue
+			}
+			tried[c] = true
+			if previous, taken := owner[c]; !taken || give(previous, tried) {
+				owner[c] = attempt
+				return true
+			}
+		}
+		return false
+	}
+	for attempt := range causes {
+		if give(attempt, map[cause]bool{}) {
+			pairs++
+		}
+	}
+	return pairs
 }
 
 // isolates reports whether a replica that f hits cannot reach the server at all while f lasts.
@@ -79,26 +165,10 @@ func isolates(f timeline.Fault) bool {
 
 // mayBeDropped reports whether a fault or a stall can explain why a queue with at-most-once
 // delivery has not finished the task t by the given time.
-func mayBeDropped(p *timeline.Pass, t *worklog.Task, before time.Duration) bool {
-	if len(t.Runs) > 0 {
-		return interrupted(p, t, t.Runs[0], before)
-	}
-	// The task never began, but a replica may have claimed it. For example, the server hands the task
-	// to c0 and removes it from the queue, but the reply is lost. The history does not show which
-	// replica claimed the task. So a fault of any replica explains the loss, unless the fault is
-	// harmless.
-	margin := limits.TaskMargin(&p.Params)
-	for i, e := range p.Index.Events {
-		// Look only at the events at which a fault began or ended. Skip those from well before the
-		// task's submission, and those from the given time on.
-		if e.Op != history.OpFault || e.Time() < t.Known-margin || e.Time() >= before {
-			continue
-		}
-		if !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return (f.Began == i || f.Ended == i) && harmless(p, f) }) {
-			return true
-		}
-	}
-	return stalled(p, t.Known, t.Known+margin)
+func mayBeDropped(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, before time.Duration) bool {
+	return slices.ContainsFunc(possibleHolders(p, log, t, before), func(has possession) bool {
+		return len(interruptions(p, has)) > 0 || stalled(p, has)
+	})
 }
 
 // serverFailed reports whether the server broke its own guarantees during [from, to], for example

@@ -3,8 +3,8 @@
 // they take the place of the rules for a lock.
 //
 // Begin with [Rules]. Each check is a function that takes a [timeline.Pass], called p in these
-// comments. The check reads the history from p, and reports what it finds to p. interruption.go
-// decides which faults excuse a failure.
+// comments. The check reads the history from p, and reports what it finds to p. possession.go
+// works out when a process had a task, and interruption.go decides which faults excuse a failure.
 //
 // The comments use these terms:
 //
@@ -71,32 +71,33 @@ func excuse(s *verdict.Symptom, lacks string) {
 // violation, except in two cases, in which it is only a limitation:
 //
 //   - The delivery is at-least-once, and an earlier attempt was interrupted, for example by a crash.
-//     Each interrupted attempt allows one more attempt.
+//     Each fault allows one more attempt; see explainedRepeats.
 //   - The server has broken its own guarantees, for example by losing a write.
 func runsOnce(p *timeline.Pass) {
-	for _, t := range worklog.Tasks(p.Index.Events).Tasks {
+	log := worklog.Tasks(p.Index.Events)
+	for _, t := range log.Tasks {
 		p.Tally.Count(index.NotExempt)
 		allowed := max(1, t.Submissions) // a task without a recorded submission may run once
+		excused := 0                     // how many of the repetitions so far an interruption explains
 		for n := allowed; n < len(t.Runs); n++ {
 			previous, again := t.Runs[n-1], t.Runs[n]
 			s := verdict.Symptom{
 				Kind: verdict.RanTwice, Note: "the task runs twice",
 				Task: t.ID, Client: again.Process.Client, At: again.From,
 			}
-			// At-least-once delivery does not count an interrupted attempt against the allowed number. So
-			// take the attempts up to and including t.Runs[n], and drop those that had been interrupted
-			// by the time t.Runs[n] began.
-			whole := slices.DeleteFunc(slices.Clone(t.Runs[:n+1]), func(r *worklog.TaskRun) bool {
-				return interrupted(p, t, r, s.At)
-			})
+			assumed := ""
 			switch {
 			case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), s.At):
 				excuse(&s, reliableServer)
-			case p.Contract.Delivery == history.AtLeastOnce && len(whole) <= allowed:
-				excuse(&s, exactlyOnce)
+			case p.Contract.Delivery == history.AtLeastOnce:
+				assumed = assumptions(p, log, t, s.At)
+				if explainedRepeats(p, log, t, t.Runs[:n+1]) > excused {
+					excused++
+					excuse(&s, exactlyOnce)
+				}
 			}
-			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier",
-				t.ID, previous.Process.Client, index.Text(again.From-previous.From))
+			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier%s",
+				t.ID, previous.Process.Client, index.Text(again.From-previous.From), assumed)
 		}
 	}
 }
@@ -125,10 +126,11 @@ func noneIsLost(p *timeline.Pass) {
 
 	for _, t := range log.Unfinished(m, h[began].Time()) {
 		s := verdict.Symptom{Kind: verdict.TaskLost, Note: "the task is lost", Task: t.ID, Client: victim(h), At: end}
-		format := "never began task %s, nor did any other replica in %s"
+		format := "never began task %s, nor did any other replica in %s%s"
+		assumed := ""
 		if len(t.Runs) > 0 {
 			s.Client = t.Runs[len(t.Runs)-1].Process.Client
-			format = "began task %s, but no replica finished it in %s"
+			format = "began task %s, but no replica finished it in %s%s"
 		}
 		// With at-most-once delivery, a task must not begin again if the process that was running it
 		// has exited. Its loss is final, and there is no need to wait for the timeout.
@@ -141,10 +143,13 @@ func noneIsLost(p *timeline.Pass) {
 			continue
 		case serverFailed(p, t.Known-limits.TaskMargin(&p.Params), end):
 			excuse(&s, reliableServer)
-		case atMostOnce && mayBeDropped(p, t, end):
-			excuse(&s, exactlyOnce)
+		case atMostOnce:
+			assumed = assumptions(p, log, t, end)
+			if mayBeDropped(p, log, t, end) {
+				excuse(&s, exactlyOnce)
+			}
 		}
-		p.Report(s, cite(p, t, end), format, t.ID, index.Text(end-t.Known))
+		p.Report(s, cite(p, t, end), format, t.ID, index.Text(end-t.Known), assumed)
 	}
 }
 

@@ -1,0 +1,84 @@
+package tasks
+
+// This file finds the claim of each task. A replica has to learn a task's ID from the server, so the
+// claim is the request whose reply tells the replica that ID. If no reply shows the ID, the history
+// gets no claim, and the checker assumes an early one.
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/worklog"
+)
+
+// tells reports whether q tells its process the ID of the task t, which q itself does not mention.
+func (x *traffic) tells(q *request, t *worklog.Task) bool {
+	return x.mentions(q.Reply, t) && !x.mentions(q.arguments, t)
+}
+
+// lastTold returns the last of the given requests that told the process of r about the task before r
+// began, or nil.
+func (x *traffic) lastTold(requests []*request, r taskRun) *request {
+	for _, q := range slices.Backward(requests) {
+		if q.process == r.Process && q.Sent <= r.From && x.tells(q, r.task) {
+			return q
+		}
+	}
+	return nil
+}
+
+// handsOutTasks reports whether the given requests, which are of one kind, told most task runs about
+// their tasks.
+func (x *traffic) handsOutTasks(requests []*request) bool {
+	return mostly(x.runs, func(r taskRun) bool { return x.lastTold(requests, r) != nil })
+}
+
+// isFetch reports whether the given requests, which are of one kind, look for tasks: some find
+// nothing, and they find something more than once for every two task runs.
+func (x *traffic) isFetch(requests []*request) bool {
+	found := len(finding(requests))
+	return found > len(x.runs)/2 && slices.ContainsFunc(requests, func(q *request) bool { return findsNothing(q.Request) })
+}
+
+// finding returns those of the requests whose reply arrived and had a result.
+func finding(requests []*request) []*request {
+	return slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.Answered == 0 || findsNothing(q.Request) })
+}
+
+// claims returns an event for each time that a process was handed a task.
+func (x *traffic) claims() (events history.Events) {
+	fetches := map[string]bool{}
+	for kind, requests := range x.byKind {
+		fetches[kind] = x.isFetch(requests)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(x.byKind)) {
+		if !x.handsOutTasks(x.byKind[kind]) {
+			continue
+		}
+		for _, q := range x.byKind[kind] {
+			for _, t := range x.log.Tasks {
+				if x.tells(q, t) {
+					first := fetchOf(q, fetches)
+					// A reply that never arrived has no time, so take the earliest that it can have had.
+					at := cmp.Or(first.Answered, first.Delivered, first.Sent)
+					events = append(events, taskEvent(at, q.process, t, history.Options{Claims: true}))
+				}
+			}
+		}
+	}
+	return events
+}
+
+// fetchOf returns the request with which the claim began that q is a part of. That is the last
+// successful fetch up to q, or q if there is none. For example, c0 fetches the number of a row, and
+// reads that row, which has the task's ID, only when it is about to run the task.
+func fetchOf(q *request, fetches map[string]bool) *request {
+	for earlier := q; earlier != nil; earlier = earlier.previous {
+		if fetches[earlier.kind] && !findsNothing(earlier.Request) {
+			return earlier
+		}
+	}
+	return q
+}

@@ -1,0 +1,146 @@
+package tasks
+
+// This file puts the requests of a run side by side with its task runs. claims.go and
+// acknowledgments.go read the result.
+
+import (
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/redact"
+	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/worklog"
+)
+
+// A traffic has the requests and the task runs of one run.
+type traffic struct {
+	// byKind has the requests of each kind, in the order in which they were sent. The kinds do not
+	// depend on the reply.
+	byKind map[string][]*request
+	// runs has all task runs.
+	runs []taskRun
+	// names has the ID of each task as the log of requests shows it.
+	names map[*worklog.Task]string
+	// log has the tasks.
+	log *worklog.TaskLog
+}
+
+// A request is a wire.Request with its place in the traffic.
+type request struct {
+	wire.Request
+	// kind is the request's kind, without regard to its reply.
+	kind string
+	// arguments is the request's text without the operation.
+	arguments string
+	// process is the process that sent the request.
+	process *worklog.Process
+	// previous is the request that the same process sent before, or nil.
+	previous *request
+}
+
+// A taskRun is a worklog.TaskRun with its task.
+type taskRun struct {
+	*worklog.TaskRun
+	task *worklog.Task
+}
+
+// newTraffic returns the traffic for the given requests and tasks.
+func newTraffic(requests []wire.Request, log *worklog.TaskLog, secrets *redact.Redactor) *traffic {
+	x := &traffic{byKind: map[string][]*request{}, names: map[*worklog.Task]string{}, log: log}
+	for _, t := range log.Tasks {
+		x.names[t] = wire.Shorten(t.ID)
+		for _, r := range t.Runs {
+			x.runs = append(x.runs, taskRun{r, t})
+		}
+	}
+	kinds := &requestKinds{secrets: secrets}
+	last := map[*worklog.Process]*request{}
+	for _, q := range requests {
+		process := log.ProcessAt(q.Client, q.Sent)
+		if q.Background || process == nil {
+			continue
+		}
+		if kind := kinds.of(q); kind != "" {
+			last[process] = &request{Request: q, kind: kind, arguments: argumentsOf(q), process: process, previous: last[process]}
+			x.byKind[kind] = append(x.byKind[kind], last[process])
+		}
+	}
+	return x
+}
+
+// completeHistory adds to the history of r the claims and acknowledgments that its requests show.
+func (g *group) completeHistory(r *executor.Result) error {
+	x := newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
+	// A fault of the server does not count here, because it would leave no replica from which to learn
+	// how tasks are acknowledged.
+	disturbed := func(q *request) bool {
+		for _, f := range r.Firings {
+			if f.Fault.Target == q.Client && f.At <= q.Sent {
+				return true
+			}
+		}
+		return false
+	}
+	r.AddEvents(slices.Concat(x.claims(), x.acknowledgments(disturbed), g.requeueClaims(x)))
+	return nil
+}
+
+// taskEvent returns an event for a request of the given process that concerns the task t.
+func taskEvent(at time.Duration, process *worklog.Process, t *worklog.Task, what history.Options) history.Event {
+	return history.Event{At: int64(at), Client: process.Client, Op: history.OpRequest, Phase: history.Info, Task: t.ID, Options: what}
+}
+
+// mostly reports whether the condition is true for more than half of the elements of a list.
+func mostly[T any](list []T, condition func(T) bool) bool {
+	n := 0
+	for _, element := range list {
+		if condition(element) {
+			n++
+		}
+	}
+	return n > len(list)/2
+}
+
+// readDelay is how late a line of output may be recorded. For example, c0 prints "done 7" and then
+// acknowledges task 7, but the line is read only after the acknowledgment was sent.
+const readDelay = limits.WorkSlack
+
+// earliestEnd returns the earliest time at which r can really have ended.
+func (r taskRun) earliestEnd() time.Duration { return max(r.From, r.To-readDelay) }
+
+// The method "mentions" reports whether text has the ID of the task t as a whole word.
+//
+// A short ID may be some other number, such as a count, so a single mention proves nothing. The history
+// relies on mentions only in a kind of request that usually has them.
+func (x *traffic) mentions(text string, t *worklog.Task) bool { return hasWord(text, x.names[t]) }
+
+// hasWord reports whether text has id as a whole word. For example, "job:17" has the word 17, but "170",
+// "17ms" and "0.17" do not.
+func hasWord(text, id string) bool {
+	// "continues" reports whether the word goes on at the position i, in the direction of step.
+	continues := func(i, step int) bool {
+		at := func(i int) rune {
+			if i < 0 || i >= len(text) {
+				return ' '
+			}
+			return rune(text[i])
+		}
+		return unicode.IsLetter(at(i)) || unicode.IsDigit(at(i)) || at(i) == '.' && unicode.IsDigit(at(i+step))
+	}
+	for from := 0; id != ""; from++ {
+		i := strings.Index(text[from:], id)
+		if i < 0 {
+			break
+		}
+		from += i
+		if !continues(from-1, -1) && !continues(from+len(id), +1) {
+			return true
+		}
+	}
+	return false
+}

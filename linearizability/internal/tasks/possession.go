@@ -1,0 +1,148 @@
+package tasks
+
+// This file works out when a process had a task: from its claim to its acknowledgment. Where the
+// history does not show one of these requests, an assumption takes its place.
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/worklog"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+	"github.com/lockproof/lockproof/linearizability/internal/timeline"
+)
+
+// A possession is the longest time in which one process can have had one task. Only what happens to
+// the process in that time can excuse the repetition or the loss of the task.
+type possession struct {
+	index.Span
+	process *worklog.Process
+	// leased is the earliest time from which the task's lease is taken to count. It differs from
+	// From only if the claim is not in the history; see limits.TaskLead.
+	leased time.Duration
+	// began reports that the process began the task.
+	began bool
+	// needed is when the process began the task or, if it never did, when it may have claimed the task.
+	needed time.Duration
+	// acknowledged reports that the history shows the acknowledgment.
+	acknowledged bool
+}
+
+// possessionOf returns the possession to which the attempt r at the task t belongs.
+func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *worklog.TaskRun) possession {
+	has := possession{process: r.Process, began: true, needed: r.From, acknowledged: r.Acknowledged > 0}
+	if r.Claimed > 0 {
+		has.From = earlier(p, r.Process, r.Claimed, limits.StepSlack)
+		has.leased = has.From
+	} else {
+		has.From = earlier(p, r.Process, r.From, limits.TaskMargin(&p.Params))
+		has.leased = earlier(p, r.Process, r.From, limits.TaskLead(p.TTL))
+		if t.Submissions > 0 { // the process may have fetched the task as soon as it was submitted
+			submitted := earlier(p, r.Process, t.Known, limits.StepSlack)
+			has.From = min(has.From, submitted)
+			has.leased = min(has.leased, submitted)
+		}
+	}
+	switch {
+	case has.acknowledged:
+		has.To = r.Acknowledged + limits.StepSlack
+	case log.ShowsAcknowledgments:
+		// The acknowledgment would be in the history if it had succeeded.
+		has.To = r.Process.To
+	default:
+		has.To = r.To + limits.LatestAcknowledgment
+	}
+	has.To = min(has.To, r.Process.To)
+	return has
+}
+
+// possessionFrom returns the possession that began with the claim c, which no attempt followed. It ends
+// with the process, or at the given time.
+func possessionFrom(p *timeline.Pass, c worklog.Claim, until time.Duration) possession {
+	from := earlier(p, c.Process, c.At, limits.StepSlack)
+	span := index.Span{From: from, To: min(c.Process.To, until)}
+	return possession{Span: span, process: c.Process, leased: from, needed: c.At}
+}
+
+// possibleHolders returns the possessions in which the task t may have been lost. The parameter
+// "until" is the time at which t counts as lost.
+func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, until time.Duration) (all []possession) {
+	switch claims := log.Claims(t.ID); {
+	case len(t.Runs) > 0:
+		// With at-most-once delivery, only the last attempt was still expected to finish.
+		has := possessionOf(p, log, t, t.Runs[len(t.Runs)-1])
+		has.To = min(has.To, until)
+		all = append(all, has)
+	case len(claims) > 0:
+		for _, c := range claims {
+			all = append(all, possessionFrom(p, c, until))
+		}
+	default:
+		// Any replica may have taken the task unseen. For example, the server hands the task to c0 and
+		// removes it from the queue, but the connection breaks before the reply is sent. That can happen
+		// only until the task's turn has come, since idle replicas do not leave a task in the queue.
+		turn := log.QueueEmpty(t.Known) + p.Profile.Work.Tasks.Length.D()
+		for _, process := range log.Processes {
+			unseen := worklog.Claim{Process: process, At: t.Known}
+			all = append(all, possessionFrom(p, unseen, min(until, turn+limits.TaskMargin(&p.Params))))
+		}
+	}
+	return slices.DeleteFunc(all, func(has possession) bool { return has.To < has.From })
+}
+
+// earlier returns the time that lies the duration d before the time "at", but no earlier than the
+// start of the process. It does not count time in which the process could not make progress. For
+// example, c0 claims a task, is paused for a minute, and then begins the task. As far as c0 can tell,
+// it claimed the task a moment before it began.
+func earlier(p *timeline.Pass, process *worklog.Process, at, d time.Duration) time.Duration {
+	var gaps []index.Span
+	for _, f := range p.Faults {
+		if hinders(p, f) && f.Hits(process.Client) && f.To <= at+limits.StepSlack {
+			gaps = append(gaps, f.Span)
+		}
+	}
+	// Take only the recorded stalls, and only in a pass that allows for stalls. p.Stalls may also have
+	// a stall that is merely supposed. Supposing both that stall and an unseen claim before it would
+	// explain any repetition.
+	if len(p.Stalls) > 0 {
+		for _, s := range p.Timeline.Stalls {
+			gaps = append(gaps, index.Span(s))
+		}
+	}
+	from := at - d
+	for _, gap := range slices.Backward(timeline.Union(gaps)) {
+		if gap.From < at && from < gap.To {
+			from -= min(gap.To, at) - gap.From
+		}
+	}
+	return max(from, process.From)
+}
+
+// assumptions returns the end of a sentence which says what was assumed about the task t, because
+// the history lacks a claim or the acknowledgments. It returns "" if nothing was assumed, or if nothing
+// had happened by the given time that could excuse anything.
+func assumptions(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, at time.Duration) string {
+	faulted := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.From <= at })
+	failed := slices.ContainsFunc(log.Processes, func(o *worklog.Process) bool { return o.Failed && o.To <= at })
+	if !faulted && !failed {
+		return ""
+	}
+	margin := index.Text(limits.TaskMargin(&p.Params))
+	unclaimed := slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.From <= at && r.Claimed == 0 })
+	finished := slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.To <= at })
+	var text string
+	switch {
+	case len(t.Runs) == 0 && len(log.Claims(t.ID)) == 0:
+		text = fmt.Sprintf("; no claim was seen, so any replica is assumed to have had the task until %s after its turn", margin)
+	case unclaimed && t.Submissions > 0:
+		text = "; no claim was seen, so a replica is assumed to have had the task since its submission"
+	case unclaimed:
+		text = fmt.Sprintf("; no claim was seen, so a replica is assumed to have had the task for %s before it began", margin)
+	}
+	if finished && !log.ShowsAcknowledgments {
+		text += fmt.Sprintf("; no acknowledgment was seen, so it is assumed to take up to %s", index.Text(limits.LatestAcknowledgment))
+	}
+	return text
+}
