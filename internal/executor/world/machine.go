@@ -80,6 +80,7 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	if described == nil {
 		return in.slot.run.Subject.New(env)
 	}
+	in.moveOut()
 	if in.slot.pool != nil {
 		return in.join(env)
 	}
@@ -103,12 +104,25 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 		return c.Locker(), nil
 	}
 	in.process = process
-	p.process = process
-	p.client = c
-	// Apply the faults that are already in effect to the new process.
-	p.stopIfPaused()
-	c.SetClock(p.skew)
+	p.attach(process, c)
 	return c.Locker(), nil
+}
+
+// moveOut prepares for Open to start the program anew, which is needed after the client has closed
+// its lock. The closed program keeps running until the next close, or until the incarnation ends.
+//
+// Ending the closed program at once would hide a bug. For example, the close of c0 leaves the lock
+// held, and a background thread goes on renewing it. The end of the process would stop that thread,
+// and c1 would soon get the lock. A real application lives on after a close.
+func (in *incarnation) moveOut() {
+	p := &in.slot.program
+	p.mu.Lock()
+	oldest := in.closed
+	in.closed = in.home
+	in.home = home{}
+	p.mu.Unlock()
+	oldest.kill()
+	oldest.seat.Close()
 }
 
 // join implements Open for a client that runs in a shared process; see pool.go.
@@ -116,11 +130,11 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	p := &in.slot.program
 	p.mu.Lock()
 	lane := p.lane
-	// The pool chooses a shared process by a key called a lane. Change the lane of client 0, which
-	// a probe's fault may crash, so that its next incarnation joins another process. A crash does
-	// not kill a shared process. If the client came back to the same process, it could find the
-	// lock library's state still in memory, which is impossible after a real crash.
-	p.lane.successor = !lane.successor && lane.client == 0
+	// The pool chooses a shared process by a key called a lane. Change the lane, so that the
+	// client's next incarnation joins another process. A crash does not kill a shared process. If
+	// the client came back to the same process, it could find the lock library's state still in
+	// memory, which is impossible after a real crash.
+	p.lane.successor = !lane.successor
 	p.mu.Unlock()
 	s, err := in.slot.pool.join(in.slot.run, lane)
 	if err != nil {
@@ -136,11 +150,9 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 		return c.Locker(), nil
 	}
 	in.seat = s
-	p.process = s.host.Process.Process
-	p.client = c
 	p.wall = s.host.wall
 	p.earlier = s.earlier
-	p.stopIfPaused()
+	p.attach(s.host.Process.Process, c)
 	return c.Locker(), nil
 }
 

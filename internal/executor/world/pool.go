@@ -32,10 +32,10 @@ type pool struct {
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// The field successor alternates between false and true at each restart of client 0, the victim
-	// of a probe. That changes the lane, so the client moves to another process. The move is needed
-	// because the old process survives the client's crash, and may still have state that a real
-	// crash would have destroyed.
+	// The field successor alternates between false and true at each restart of the client. That
+	// changes the lane, so the client moves to another process. The move is needed because the old
+	// process survives the client's crash, and may still have state that a real crash would have
+	// destroyed.
 	successor bool
 	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
 	// affect every client in the process, so the process hosts only one client at a time.

@@ -67,6 +67,17 @@ func (p *programState) ownProcess() *live.Process {
 	return p.process
 }
 
+// attach makes the given process the client's latest one, and applies the faults that are already in
+// effect to it. c sends the messages of the subject protocol to that process. p.mu must be held.
+func (p *programState) attach(process *live.Process, c *program.Client) {
+	p.process = process
+	p.client = c
+	p.stopIfPaused()
+	// Set the clock even if there is no skew, because a shared process may still have the skew of an
+	// earlier client.
+	p.applySkew()
+}
+
 // stop begins a pause: it stops the client's process until the matching call of resume. Pauses may
 // overlap.
 func (p *programState) stop() {
@@ -165,6 +176,11 @@ func (p *programState) addSkew(by protocol.ClockSkew) {
 	defer p.mu.Unlock()
 	p.skew.RatePPM += by.RatePPM
 	p.skew.Wall += by.Wall
+	p.applySkew()
+}
+
+// applySkew sets the clock of the client's latest process to p.skew. p.mu must be held.
+func (p *programState) applySkew() {
 	if p.wall != nil {
 		p.wallErr = cmp.Or(p.wallErr, p.wall.Set(time.Duration(p.skew.Wall)))
 	}

@@ -3,10 +3,13 @@
 package world
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 // A shared process that stayed stopped would hang the next client that it is given.
@@ -33,5 +36,83 @@ func TestClockFaultsNeedPreparedProcess(t *testing.T) {
 	p := programState{described: &subjects.Program{WallClockErr: func() error { return nil }}}
 	if p.clockError() == nil {
 		t.Error("a client that was started with the host's clock accepts clock faults")
+	}
+}
+
+// silentProgram returns a running client whose program never answers. The program exits when it is
+// told to offset its clock by 12345ns.
+func silentProgram(t *testing.T, shared bool) *slot {
+	t.Helper()
+	s, g := slotUnderTest(t)
+	close(g.gate)
+	s.program.described = &subjects.Program{
+		Command: []string{"grep", "-q", `"wall_ns":12345[,}]`},
+		Can:     []protocol.Capability{protocol.CanSetWallClock},
+	}
+	s.run.Subject = subjects.Subject{Program: s.program.described}
+	s.run.Subject.RealServer = true
+	if shared {
+		s.pool = &s.run.server.pool
+		t.Cleanup(func() {
+			s.crash(nil)
+			s.pool.close()
+		})
+	}
+	s.restart()
+	return s
+}
+
+// open opens the client's lock, as at its start or after a close, and returns the process that has the lock.
+func open(t *testing.T, s *slot) *live.Process {
+	t.Helper()
+	if s.run.Failed() {
+		t.Fatal(context.Cause(s.run.ctx))
+	}
+	if _, err := s.current.Open(s.current.Env()); err != nil {
+		t.Fatal(err)
+	}
+	return s.program.ownProcess()
+}
+
+func ended(p *live.Process) bool {
+	select {
+	case <-p.Done():
+		return true
+	default:
+		return false
+	}
+}
+
+func TestClosedProcessLivesUntilTheNextCloseOrCrash(t *testing.T) {
+	s := silentProgram(t, false)
+	first, second := open(t, s), open(t, s)
+	if ended(first) {
+		t.Error("the closed process has ended")
+	}
+	third := open(t, s)
+	if !ended(first) || ended(second) {
+		t.Errorf("after another close, the first process has ended: %t, and the second: %t", ended(first), ended(second))
+	}
+	s.crash(nil)
+	if !ended(second) || !ended(third) {
+		t.Error("a process has survived the crash")
+	}
+}
+
+func TestRestartInSharedProcessIsLikeANewProcess(t *testing.T) {
+	s := silentProgram(t, true)
+	s.program.lane.client = 1
+	first := open(t, s)
+	s.crash(nil)
+	s.program.AddOffset(12345)
+	s.restart()
+	second := open(t, s)
+	if second == first {
+		t.Error("the client is back in the process in which it crashed")
+	}
+	select {
+	case <-second.Done():
+	case <-time.After(time.Minute):
+		t.Error("the clock was not set")
 	}
 }

@@ -72,10 +72,11 @@ type incarnation struct {
 
 	// slot.program.mu guards the next three fields.
 
-	// process is the incarnation's own child process, or nil if it has none.
-	process *live.Process
-	// seat is the incarnation's place in a shared process, or nil if it has none.
-	seat *seat
+	// The embedded "home" is where the incarnation's program runs. It is zero if there is no program.
+	home
+	// "closed" is where the program ran until the client last closed its lock, or zero; see
+	// incarnation.moveOut.
+	closed home
 	// The field "killed" is set when the incarnation ends. At that moment, incarnation.Open
 	// (machine.go) may be starting a child process, which cannot be killed yet. So Open checks this
 	// field after the start, and kills the new process if the field is set.
@@ -87,6 +88,21 @@ type incarnation struct {
 	client Client
 	// "ended" is set when the incarnation ends. From then on, incarnation.boot does nothing.
 	ended bool
+}
+
+// A home is where a client's program runs. At most one of the fields is set.
+type home struct {
+	// process is a child process that the client has to itself.
+	process *live.Process
+	// seat is a place in a shared process.
+	seat *seat
+}
+
+// kill kills the process, unless that process is shared.
+func (h home) kill() {
+	if h.process != nil {
+		h.process.Kill()
+	}
 }
 
 // connect returns a new incarnation that is connected to the backend. No client code runs on it
@@ -264,14 +280,16 @@ func (in *incarnation) end(crashed bool) {
 	}
 	// Kill a child process before closing the endpoints. Closing an endpoint resets its
 	// connections, and a process that was still alive could notice the reset and react to it.
-	seat := in.killProgram()
-	// Cut the connections first, and only then close the seat and kill the runtime and the Store.
+	seats := in.killProgram()
+	// Cut the connections first, and only then close the seats and kill the runtime and the Store.
 	// Those three steps let the subject notice that its incarnation has ended. If it were still
 	// connected, it could react by freeing its lock, which a crashed client cannot do.
 	for _, e := range in.endpoints {
 		e.Close()
 	}
-	seat.Close()
+	for _, s := range seats {
+		s.Close()
+	}
 	in.runtime.Kill(live.ErrKilled)
 	in.store.Kill(live.ErrKilled)
 	// Keep the Store's connection open until all requests that a fault has delayed are delivered.
@@ -280,23 +298,22 @@ func (in *incarnation) end(crashed bool) {
 	in.store.AfterDelayed(in.disconnect)
 }
 
-// killProgram kills the incarnation's own child process, if there is one.
+// killProgram kills the incarnation's own child processes, if there are any.
 //
-// A shared process is not killed. Instead killProgram returns the incarnation's seat in that
-// process, or nil if there is no seat. The caller must cut the connections and then close the seat.
-func (in *incarnation) killProgram() *seat {
+// A shared process is not killed. Instead killProgram returns the incarnation's seats in such
+// processes, some of which may be nil. The caller must cut the connections and then close the seats.
+func (in *incarnation) killProgram() []*seat {
 	p := &in.slot.program
 	p.mu.Lock()
-	process := in.process
-	s := in.seat
+	current := in.home
+	closed := in.closed
 	// incarnation.Open may be starting a process that is not in in.process yet. Setting in.killed
 	// makes Open kill that process.
 	in.killed = true
 	p.mu.Unlock()
-	if process != nil {
-		process.Kill()
-	}
-	return s
+	current.kill()
+	closed.kill()
+	return []*seat{current.seat, closed.seat}
 }
 
 // shutdown ends the client, and waits for the goroutines and the delayed requests of all its

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -208,6 +209,13 @@ func (c *Client) end(err error) {
 	}
 }
 
+// ended reports whether the client has failed or been closed.
+func (c *Client) ended() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err != nil
+}
+
 // readLoop handles the program's messages until an error occurs.
 func (c *Client) readLoop() {
 	for {
@@ -215,6 +223,9 @@ func (c *Client) readLoop() {
 		if err != nil {
 			c.end(&Error{err})
 			return
+		}
+		if c.ended() {
+			continue // keep reading, or else the program would block when it writes
 		}
 		if err := c.handle(line); err != nil {
 			c.end(&Error{fmt.Errorf("%w: %s", err, quoteLine(line))})
@@ -271,6 +282,10 @@ func (c *Client) handle(line []byte) error {
 		delete(c.leases, k.request.Lease)
 	}
 	k.response, k.received = &a, now
+	if k.request.Type == protocol.Close {
+		// The program may exit right after this response, before closer.Close has ended the client.
+		c.err = cmp.Or[error](c.err, &Error{ErrStopped})
+	}
 	if k.wake != nil {
 		k.wake()
 	}

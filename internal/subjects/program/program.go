@@ -31,7 +31,8 @@ type Transport interface {
 	Close()
 }
 
-// ErrStopped is wrapped by the error of Receive after Close or an injected crash.
+// ErrStopped is wrapped by the error of Receive after Close or an injected crash, and by the errors
+// of a client whose lock was closed.
 var ErrStopped = errors.New("was stopped")
 
 // Error is a failure of the program itself: it exited, did not respond, or violated the protocol.
@@ -192,9 +193,11 @@ func (c *Client) SetClock(s protocol.ClockSkew) {
 // closer is a Client that can be closed.
 type closer struct{ *Client }
 
-// Close implements subject.Closer, and ends the program.
+// Close implements subject.Closer. Afterwards all calls of the client fail with ErrStopped. The
+// program keeps running, because its end could free a lock that the close has wrongly kept. The
+// owner of the transport must end the program.
 func (c closer) Close(ctx context.Context) error {
-	defer c.transport.Close()
+	defer c.end(&Error{ErrStopped})
 	k, err := c.roundTrip(ctx, protocol.Request{Type: protocol.Close}, false)
 	if err != nil {
 		return err

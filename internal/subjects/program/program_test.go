@@ -534,3 +534,31 @@ func TestDescribe(t *testing.T) {
 		}
 	})
 }
+
+// Ending the program would free a lock that its close has wrongly kept. But the program may exit by itself.
+func TestCloseLeavesTheProgramRunning(t *testing.T) {
+	for _, after := range []string{`{"type":"lost","lease":99}`, "exit"} {
+		answer := func(r protocol.Request) []string {
+			if r.Type == protocol.Close {
+				return []string{`{"type":"ok","id":ID}`, after}
+			}
+			return []string{`{"type":"ok","id":ID,"protocol":1}`}
+		}
+		failed := playWith(t, []protocol.Capability{protocol.CanClose}, answer, func(t *testing.T, c *program.Client, s *script) {
+			if err := c.Locker().(subject.Closer).Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			select {
+			case <-s.stopped:
+				t.Fatal("the program was ended")
+			default:
+			}
+			if _, err := c.Acquire(t.Context(), "a", subject.Options{}); !errors.Is(err, program.ErrStopped) {
+				t.Errorf("an acquire after the close returned %v", err)
+			}
+		})
+		if failed != nil {
+			t.Errorf("after %s: %v", after, failed)
+		}
+	}
+}
