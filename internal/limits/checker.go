@@ -112,6 +112,11 @@ func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestT
 // waited for its second check.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
+// SlowReentry is how long a reentry must have waited, when its caller's lease ends, to show that it
+// was waiting for that end. The argument is [Timing.ShortestLease]. A shorter wait proves nothing,
+// because the lease may happen to expire during a reentry of ordinary length.
+func SlowReentry(shortestLease time.Duration) time.Duration { return shortestLease / 2 }
+
 // Timing has the limits that depend on a lock's profile. The script of a probe takes the lengths of
 // its waits from these limits, and the checker judges the probe's history against them.
 type Timing struct {

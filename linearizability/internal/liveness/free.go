@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
@@ -95,7 +96,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		if end := mayBlockUntil(p, h, at); end < expired || end > at || p.Takeover(h, h.From, at) != nil {
 			continue
 		}
-		first, last := releaseCalls(h, at)
+		first, last := releaseCalls(p, h, at)
 		if last == nil {
 			return notAtAll, 0
 		}
@@ -110,7 +111,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
 		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
-		return unknown && recent && k.Op != history.OpRepeat
+		return unknown && recent && k.Op != history.OpRepeat && closeOf(p, k) == nil
 	})
 	how = cleanly
 	if inDoubt {
@@ -139,18 +140,45 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 // releaseCalls returns two of the calls that tried to release h. There may be several, because the
 // script of a probe may repeat a release that has failed (history.OpRepeat). The result "first" is
 // the earliest of them. The result "last" is the latest that had definitely freed the lock by the
-// given time. Either is nil if there is no such call.
-func releaseCalls(h *index.Hold, by time.Duration) (first, last *index.Call) {
+// given time, or the close that had done so. Either is nil if there is no such call.
+func releaseCalls(p *timeline.Pass, h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {
 			first = k
 		}
-		// The executor gives a repeated release the phase Fail only if its error says that the lease is
-		// lost (lock.ErrLost). So that result also shows that the lease is gone.
+		if closing := closeOf(p, k); closing != nil && closing.To <= by {
+			last = closing
+		}
+		// If a repeated release fails with "not held", the lease is definitely gone too.
 		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
 		if definite && k.To <= by {
 			last = k
 		}
 	}
 	return first, last
+}
+
+// closeOf returns the close of which the given call is a part, if that call is a release and the
+// close must have freed the lock. Otherwise it returns nil.
+//
+// A close releases all leases of its client. It does not say which of those releases succeeded, so
+// the history records each of them with an unknown outcome. But if the close succeeds, and nothing
+// can have made a request fail, then the lock must be free.
+func closeOf(p *timeline.Pass, release *index.Call) *index.Call {
+	if release.Op != history.OpRelease {
+		return nil
+	}
+	for _, k := range p.Calls {
+		includes := k.Op == history.OpClose && k.Client == release.Client && k.Began < release.Began && release.Began < k.Ended
+		if !includes || !k.Succeeded() || disturbed(p, k) {
+			continue
+		}
+		// A stall may have made a request of the close time out, or have broken the client's connection
+		// since the grant.
+		granted := p.Index.ByGrant[release.Grant].Acquire.To
+		if !mayHaveTimedOut(p, k) && !p.Stalled(granted, k.To, limits.LongStall(p.TTL)) {
+			return k
+		}
+	}
+	return nil
 }

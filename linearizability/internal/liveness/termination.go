@@ -22,7 +22,8 @@ var terminationRules = []timeline.Rule{
 }
 
 // callReturns checks that each call returns within the time limit p.CallLimit. If there were faults,
-// that time counts from when they have healed.
+// that time counts from when they have healed. A reentry must also not wait for the end of its
+// caller's lease.
 func callReturns(p *timeline.Pass) {
 	for _, k := range p.Calls {
 		open := index.Span{From: k.From, To: min(k.To, p.End)}
@@ -34,14 +35,49 @@ func callReturns(p *timeline.Pass) {
 		if open.From == index.Never {
 			continue
 		}
+		s := verdict.Symptom{Kind: verdict.CallHangs, Lock: k.Lock, Client: k.Client}
 		if late, ok := p.Overdue(k.Client, open, p.CallLimit); ok {
-			s := verdict.Symptom{
-				Kind: verdict.CallHangs, Note: k.Name() + " never returns",
-				Lock: k.Lock, Client: k.Client, At: late.To,
-			}
+			s.Note = k.Name() + " never returns"
+			s.At = late.To
 			p.Report(s, []int{k.Began}, "has been in its %s for %s, with no fault active", k.Name(), late.Text())
+		} else if end, ok := waitsForOwnLease(p, k); ok {
+			s.Note = k.Name() + " waits for its own lease"
+			s.At = end
+			p.Report(s, []int{k.Began, k.Ended}, "was kept in its %s for %s, until its own lease had ended",
+				k.Name(), index.Text(k.Finished-k.From))
 		}
 	}
+}
+
+// waitsForOwnLease reports whether k is a reentry that hung for as long as its caller's lease lasted.
+// If so, it also returns the earliest time at which that lease may have ended.
+//
+// Such a call returns well within p.CallLimit, but only because the lease expires. For example, the
+// lock does not recognize c0 as its holder, and lets the reentry of c0 wait like any other acquire.
+// The reentry succeeds once the lease of c0 has expired, and c0 does not know that c1 could have held
+// the lock in between.
+func waitsForOwnLease(p *timeline.Pass, k *index.Call) (end time.Duration, ok bool) {
+	// The phase Info means that the lock does not offer this kind of reentry. It may take its time to
+	// say so.
+	if k.Op != history.OpReenter || k.Phase() == history.Info || disturbed(p, k) {
+		return 0, false
+	}
+	for _, h := range p.HoldsOf(k.Lock) {
+		if h.Grant.ID != k.Grant || h.From > k.From || p.SharedWithThread(h) {
+			continue
+		}
+		end = h.Known
+		if !p.Profile.Renewed {
+			end = min(end, p.LeaseStart(h)+p.ShortestLease)
+		}
+		// Count only the part of the call in which the lease was valid. A reentry that comes too late is
+		// an ordinary acquire, and may have to wait for the next holder.
+		stillOpen := end <= min(k.Finished, k.Canceled)
+		if stillOpen && p.Exceeds(k.From, end, limits.SlowReentry(p.ShortestLease), p.ServerStalls...) {
+			return end, true
+		}
+	}
+	return 0, false
 }
 
 // callSucceeds checks that no call returns an error, unless a fault, a stall, a cancellation or the

@@ -20,6 +20,7 @@ import (
 var retentionRules = []timeline.Rule{
 	{Property: verdict.LeaseKept, Check: leaseRetained},
 	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
+	{Property: verdict.LeaseKept, Check: leaseIsPermanent},
 	{Property: verdict.Recovery, Check: grantReplicated},
 }
 
@@ -147,6 +148,40 @@ func leaseAsDeclared(p *timeline.Pass) {
 				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
 				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
 		}
+	}
+}
+
+// leaseIsPermanent is like leaseAsDeclared, for a lease that is declared never to expire: no other
+// client may ever get the lock of a holder that has crashed.
+func leaseIsPermanent(p *timeline.Pass) {
+	if p.Contract.Lease != history.Permanent {
+		return
+	}
+	for _, h := range p.AllHolds() {
+		if h.EndOp != history.OpCrash {
+			continue
+		}
+		next := p.Takeover(h, h.To, index.Never)
+		if next == nil {
+			p.Tally.Count(index.NotExempt)
+			continue
+		}
+		// The lease may have ended without an expiry. The server may have lost it, or another thread of
+		// the holder may have released it. Or the holder's new process may have asked for the lock, found
+		// its own record, and released that.
+		askedAgain := p.LastEvent(h.Client, next.From, history.OpAcquire) > h.Ended
+		freedByClient := askedAgain || p.SharedWithThread(h)
+		if p.Exempts(p.ServerFault(h) <= next.From, index.ExemptTampered) || p.Exempts(freedByClient, index.ExemptOwnLease) {
+			continue
+		}
+		p.Tally.Count(index.NotExempt)
+		s := verdict.Symptom{
+			Kind: verdict.ShortLease, Note: "the lease has expired",
+			Lock: h.Lock, Client: next.Client, At: next.From,
+		}
+		p.Report(s, []int{h.Began, h.Ended, next.Began},
+			"was granted the lock %s after c%d, which had crashed, though the lease is declared permanent",
+			index.Text(next.From-h.Acquire.To), h.Client)
 	}
 }
 
