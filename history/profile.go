@@ -23,8 +23,11 @@ type Profile struct {
 	// Session reports that a holder repeats only requests that an idle client sends too. A lease
 	// then ends with the session of its client, which began before the grant.
 	Session bool `json:"session,omitempty"`
-	// Permanent reports that the lock was not seen to expire. Lease and Takeover are then the ttl.
+	// Permanent reports that the lock is taken never to expire. Lease and Takeover are then the ttl.
 	Permanent bool `json:"permanent,omitempty"`
+	// Outlasted is for how long a Permanent lock of a library was seen to stay taken after its
+	// holder had crashed. It is 0 if nobody watched the lock, or if the lock was freed after all.
+	Outlasted Duration `json:"outlasted,omitzero"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
 	// Manual reports that a lease can be renewed manually.

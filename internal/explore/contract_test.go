@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -51,8 +52,8 @@ func TestLockThatNeverExpiresMustDeclareIt(t *testing.T) {
 		if kind == "" && stuck.Declare.Lease != history.Permanent {
 			t.Errorf("the finding asks for %s", stuck.Declare)
 		}
-		if s.Incomplete != "" {
-			t.Errorf("declared %q: incomplete: %s", kind, s.Incomplete)
+		if s.Incomplete != "" || s.Profile.Outlasted.D() < time.Minute {
+			t.Errorf("declared %q: watched for %s; incomplete: %s", kind, s.Profile.Outlasted.D(), s.Incomplete)
 		}
 	}
 }
@@ -73,6 +74,65 @@ func TestLeaseDeclaredPermanentMustNotExpire(t *testing.T) {
 	subject := toy{noDeadline: true}.subject()
 	subject.Contract.Lease = history.Permanent
 	violation(t, run(t, subject, watchable, only(script.Hold)), script.Hold, verdict.TwoHolders)
+}
+
+// The selected probe passes, and the lease outlasts every wait but the one that tests the declaration.
+func TestLongLeaseDeclaredPermanentIsSeenToExpire(t *testing.T) {
+	subject := neverExpiring(toy{shortLease: true, recordLasts: 30 * time.Second}, history.Permanent)
+	s := run(t, subject, watchable, only(script.Once))
+	violation(t, s, script.Crashed, verdict.ShortLease)
+	if f := s.Findings[0]; !strings.Contains(f.Title, "declared permanent") || s.Profile.Outlasted != 0 {
+		t.Errorf("the title is %q, and the profile %+v", f.Title, s.Profile)
+	}
+}
+
+func TestPermanentLeaseIsWatched(t *testing.T) {
+	s := run(t, neverExpiring(toy{}, history.Permanent), watchable, only(script.Once))
+	if wantVerdict(t, s, verdict.OK); s.Profile.Outlasted.D() < time.Minute {
+		t.Errorf("the lock was watched for %s", s.Profile.Outlasted.D())
+	}
+}
+
+// Neither lease shows its expiry in a crash: the first is too short, and the second is not measured by tries.
+func TestLeaseDeclaredToEndWithItsConnectionMustNotExpire(t *testing.T) {
+	for name, lock := range map[string]toy{
+		"short":    {renews: true, noDeadline: true, shortLease: true, recordLasts: 600 * time.Millisecond},
+		"deadline": {renews: true},
+	} {
+		subject := lock.subject()
+		subject.Contract.Lease = history.Connection
+		s := run(t, subject, watchable, only(script.Once))
+		if status, _ := s.Verdict(); status == verdict.OK || !strings.Contains(s.Incomplete, "only paused") {
+			t.Errorf("%s: the verdict is %s; incomplete is %q", name, status, s.Incomplete)
+		}
+	}
+}
+
+// Each of these declarations would excuse two holders.
+func TestDeclarationThatTheLockDoesNotNeedIsWrong(t *testing.T) {
+	sharing, fenced := toy{}.subject(), toy{}.subject()
+	sharing.Contract.SharedByThreads = true
+	fenced.Promises = func(subject.Settings) history.Promises { return history.Promises{Tokens: true, FencedOnly: true} }
+	for name, subject := range map[string]subjects.Subject{"shared_by_threads": sharing, "fenced_only": fenced} {
+		s := run(t, subject, watchable, only(script.Once))
+		if wantVerdict(t, s, verdict.Unknown); !strings.Contains(s.Incomplete, name) {
+			t.Errorf("%s: incomplete is %q", name, s.Incomplete)
+		}
+	}
+	wantVerdict(t, run(t, toy{sharedByThreads: true}.subject(), watchable, only(script.Once)), verdict.OK)
+}
+
+func TestCloseMustFreeTheLock(t *testing.T) {
+	const name = "A.acquire+A.close"
+	wantVerdict(t, run(t, toy{close: (*toyLease).remove}.subject(), watchable, only(name)), verdict.OK)
+	keeps := toy{close: func(*toyLease) error { return nil }}
+	violation(t, run(t, keeps.subject(), watchable, only(name)), name, verdict.NotFreed)
+}
+
+func TestReentryMustNotWaitForItsOwnLease(t *testing.T) {
+	const name = "A.acquire+A.reenter"
+	wantVerdict(t, run(t, toy{reentrant: true}.subject(), watchable, only(name)), verdict.OK)
+	violation(t, run(t, toy{reentrant: true, reentryWaits: true}.subject(), watchable, only(name)), name, verdict.CallHangs)
 }
 
 func TestLeaseShorterThanDeclaredIsAViolation(t *testing.T) {

@@ -1,6 +1,7 @@
 package explore_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,27 +49,30 @@ type toy struct {
 	wakeUpIsHandOff    bool // a waiter that gives up wakes the next, which takes the lock unchecked
 	waitFails          bool // after one lease
 	failsSometimes     bool
-	giveUpAfterError   bool  // the client never works again
-	cleansUpLate       bool  // half a lease after a failed release, the client removes its latest lease
-	sessionEndsUnseen  bool  // with session and noDeadline: its end gives no loss signal
-	ownerIsClient      bool  // all leases of a client write the same value
-	renewsLatestOnly   bool  // of the leases of a client
-	renewerRests       bool  // a lease that begins soon after a failed renewal is not renewed
-	releasesOnce       bool  // a repeated release reports a loss, and sends nothing
-	storesNothing      bool  // the acquire removes its record at once
-	neverSignals       bool  // though it declares a loss signal
-	fragileAfterWait   bool  // the renewals of a lease that was waited for end at the first error
-	pool               int32 // an acquire waits while its client holds this many locks
-	firstNameStuck     bool  // a client is refused the first lock that it asks for, for good
-	leaseFromReply     bool  // the lease counts from the reply
-	renewalFromReply   bool  // a renewed lease counts from the reply
-	wallClock          bool  // the deadline follows the wall clock
-	shortLease         bool  // a record is taken over after a tenth of the ttl
-	releaseHangs       bool  // except for a client's first
-	failsIfOwn         bool  // an acquire fails with an error if its client holds the lock
-	freesAfterFailure  bool  // with failsIfOwn: the next acquire of another lock then frees that one
-	adoptionOnlyReads  bool  // with adopts: the record keeps its old expiry
-	cleansUpInAcquire  bool  // after a failed release, the next acquire reads the record and then removes it
+	giveUpAfterError   bool                  // the client never works again
+	cleansUpLate       bool                  // half a lease after a failed release, the client removes its latest lease
+	sessionEndsUnseen  bool                  // with session and noDeadline: its end gives no loss signal
+	ownerIsClient      bool                  // all leases of a client write the same value
+	renewsLatestOnly   bool                  // of the leases of a client
+	renewerRests       bool                  // a lease that begins soon after a failed renewal is not renewed
+	releasesOnce       bool                  // a repeated release reports a loss, and sends nothing
+	storesNothing      bool                  // the acquire removes its record at once
+	neverSignals       bool                  // though it declares a loss signal
+	fragileAfterWait   bool                  // the renewals of a lease that was waited for end at the first error
+	pool               int32                 // an acquire waits while its client holds this many locks
+	firstNameStuck     bool                  // a client is refused the first lock that it asks for, for good
+	leaseFromReply     bool                  // the lease counts from the reply
+	renewalFromReply   bool                  // a renewed lease counts from the reply
+	wallClock          bool                  // the deadline follows the wall clock
+	shortLease         bool                  // a record is taken over after a tenth of the ttl
+	recordLasts        time.Duration         // with shortLease: instead of that tenth
+	releaseHangs       bool                  // except for a client's first
+	failsIfOwn         bool                  // an acquire fails with an error if its client holds the lock
+	freesAfterFailure  bool                  // with failsIfOwn: the next acquire of another lock then frees that one
+	adoptionOnlyReads  bool                  // with adopts: the record keeps its old expiry
+	cleansUpInAcquire  bool                  // after a failed release, the next acquire reads the record and then removes it
+	reentryWaits       bool                  // with reentrant: a reentry is an ordinary acquire
+	close              func(*toyLease) error // if set, a client can be closed, and does this with its latest lease
 	// Set-up errors:
 	unreachable, releaseFails bool
 	failsAfterWrite           bool          // the acquire leaves its record
@@ -89,6 +93,9 @@ func (t toy) subject() subjects.Subject {
 			}
 			if t.pings {
 				env.Runtime.Go(c.ping)
+			}
+			if t.close != nil {
+				return closingClient{c}, nil
 			}
 			return c, nil
 		},
@@ -111,6 +118,10 @@ type toyClient struct {
 	// orphan is the lease of the last call that failed, with adopts or cleansUpInAcquire.
 	orphan atomic.Pointer[toyLease]
 }
+
+type closingClient struct{ *toyClient }
+
+func (c closingClient) Close(context.Context) error { return c.close(c.latest.Load()) }
 
 type toyLease struct {
 	c       *toyClient
@@ -284,7 +295,7 @@ func (l *toyLease) create(ctx context.Context) error {
 		if err == nil && until < c.env.Wall() {
 			expired = r.Revision
 		}
-		l.value = fmt.Appendf(nil, "%d %s", c.env.Wall()+c.env.Settings.TTL/10, c.id)
+		l.value = c.expiringRecord()
 	}
 	_, err := c.env.Store.CompareAndSwap(ctx, l.name, expired, l.value)
 	switch {
@@ -295,6 +306,11 @@ func (l *toyLease) create(ctx context.Context) error {
 		c.orphan.Store(l)
 	}
 	return err
+}
+
+// expiringRecord returns a record that states its own expiry, for shortLease.
+func (c *toyClient) expiringRecord() []byte {
+	return fmt.Appendf(nil, "%d %s", c.env.Wall()+cmp.Or(c.recordLasts, c.env.Settings.TTL/10), c.id)
 }
 
 // adopt takes over the record of a failed acquire. It returns lock.ErrConflict if there is none.
@@ -442,6 +458,9 @@ func (l *toyLease) renew() bool {
 		return true
 	}
 	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
+		if c.shortLease {
+			l.value = c.expiringRecord()
+		}
 		_, err := c.env.Store.CompareAndSwap(ctx, l.name, r.Revision, l.value)
 		return err
 	}, c.renewalRecreates)
@@ -540,7 +559,10 @@ func (l *toyLease) remove() error {
 }
 
 // Reenter makes a request, so that a fault can hit it. The lock stays held until every lease is released.
-func (l *toyLease) Reenter(context.Context) (subject.Lease, error) {
+func (l *toyLease) Reenter(ctx context.Context) (subject.Lease, error) {
+	if l.c.reentryWaits {
+		return l.c.Acquire(ctx, l.name, subject.Options{})
+	}
 	if err := l.ifOurs(func(context.Context, lock.Record) error { return nil }, false); err != nil {
 		return nil, err
 	}

@@ -251,8 +251,10 @@ func measuredTable(s *explore.Summary, declared history.Contract) table {
 func describeLease(m history.Profile, ttl history.Duration) string {
 	length := when(!m.Deadline, "at least ") + show(m.Lease) // which may include a delay that the server adds
 	switch {
+	case m.Permanent && m.Outlasted > 0:
+		return "did not expire within " + show(m.Outlasted) + " of its holder's crash; a later expiry was not tested"
 	case m.Permanent:
-		return "was not seen to expire"
+		return "not measured"
 	case limits.Tied(m, ttl.D()):
 		return "none; the lock ends with the holder's process"
 	case m.Session:

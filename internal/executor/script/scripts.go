@@ -33,7 +33,7 @@ const (
 	Waiter = "wait"
 	// Hold holds the lock for several ttls, which shows whether and how often the lease is renewed.
 	Hold = "hold"
-	// Crashed lets a holder crash, which shows how long a takeover takes.
+	// Crashed lets a holder crash, which shows how long a takeover takes, or that there is none.
 	Crashed = "expiry"
 	// Idle leaves a client idle between two turns, which shows the requests that a client sends
 	// while it has no lease.
@@ -78,13 +78,10 @@ var Scripts = sync.OnceValue(func() []Script {
 	}
 })
 
-// Suits reports whether the script makes sense for a lock whose declared contract is c and whose
-// measured profile is m. For example, Marathon needs a lease that is renewed, and TakeoverBurst
-// needs a lease that expires.
-func (s Script) Suits(c history.Contract, m history.Profile) bool {
+// Suits reports whether the script makes sense for a lock whose measured profile is m. For example,
+// Marathon needs a lease that is renewed, and TakeoverBurst needs a lease that expires.
+func (s Script) Suits(m history.Profile) bool {
 	switch s.Name {
-	case Crashed:
-		return c.Lease != history.Permanent
 	case Marathon:
 		return m.Renewed
 	case MarathonCrash:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
@@ -23,7 +24,12 @@ import (
 func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	p := *r.Scenario.Probe
 	m := w.Name(r, s)
-	if r.Scenario.OtherSubject != "" && !p.HasFault() && s.Violates() {
+	switch kind := r.Params.Contract.Lease; {
+	case kind == history.Permanent && s.Kind == verdict.ShortLease:
+		return "The lease is declared permanent, but it expires", "Correct the declaration: " + declareExpiry + "."
+	case kind == history.Connection && s.Kind == verdict.TwoHolders && takenDuringPause(r):
+		return titleOf(m, p), "A pause closes no connection. If the lease expires, " + declareExpiry + "."
+	case r.Scenario.OtherSubject != "" && !p.HasFault() && s.Violates():
 		return titleOf(m, p), "If each subject passes alone, they disagree on the protocol: " +
 			"compare the keys, values and expiries in their requests."
 	}

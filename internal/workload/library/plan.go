@@ -1,10 +1,10 @@
 package library
 
 // This file has the stages in which a library is explored. The lock is measured first
-// (plan_measure.go). Its scripts are then run without faults, to see which requests they send, and
-// faults are planned at those requests (plan_steps.go). The results of those probes lead to
-// follow-ups (plan_followup.go). A follow-up repeats a probe, called its parent, and adds a
-// continuation or a second fault.
+// (plan_measure.go). Its scripts are then run without faults, and every fault is planned at every
+// request that they send (plan_steps.go). The results of those probes lead to follow-ups
+// (plan_followup.go). A follow-up repeats a probe, called its parent, and adds a continuation or a
+// second fault. What the lock declares is tested in plan_contract.go.
 
 import (
 	"context"
@@ -103,7 +103,10 @@ func (e *planner) explore(ctx context.Context) error {
 		}
 		e.discoverLossSignal()
 	}
-	if err := e.RunAll(ctx); err != nil || len(e.Only) > 0 {
+	if err := e.RunAll(ctx); err != nil {
+		return err
+	}
+	if err := e.testLeaseKind(ctx); err != nil || len(e.Only) > 0 {
 		return err
 	}
 	e.Coverage.Depth = script.Depth

@@ -46,6 +46,7 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 func (e *planner) measure(ctx context.Context) error {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
+		e.Incomplete = ""
 		// Measure the length of the lease first, because the scripts below derive their waits from it.
 		expiries, err := e.measureExpiry(ctx, retry)
 		if err != nil {
@@ -64,38 +65,12 @@ func (e *planner) measure(ctx context.Context) error {
 		missedRenewal := !m.Renewed && allStalled(ofScript(results, script.Hold))
 		slowHandOff := m.HandOff.D() > timing.SlowHandOff(ttl.D()) && allStalled(ofScript(results, script.Waiter))
 		if !slowTakeover && !missedRenewal && !slowHandOff {
-			e.Incomplete = e.contradiction()
+			e.contradict(e.contradiction())
 			return nil
 		}
 	}
 	e.Incomplete = tooBusy
 	return nil
-}
-
-// contract returns what the lock declares.
-func (e *planner) contract() history.Contract {
-	return e.Subject.ContractFor(e.Scenario.Promises(e.Subject))
-}
-
-// contradiction says how the profile contradicts the declared kind of lease, or returns "" if it
-// does not.
-//
-// A contradiction makes the exploration incomplete, because the probes may then miss bugs. For
-// example, a library renews its leases, but declares them fixed. A fixed lease must expire after one
-// ttl, so the checker would excuse a later loss of the lock, even if a broken renewal caused it.
-//
-// A lease that ends too soon, or never ends, is left to the checker, which reports it as a
-// violation.
-func (e *planner) contradiction() string {
-	m := e.Profile
-	switch kind := e.contract().Lease; {
-	case m.Permanent:
-	case kind == history.Fixed && m.Renewed:
-		return `the lease is declared fixed, but it did not expire while it was held; declare it "renewed" or "connection"`
-	case kind == history.Connection && !m.Deadline && m.Lease.D() > timing.OutlastsCrash(e.Scenario.TTL.D()):
-		return `the lease is declared to end with its connection, but it outlasted a crash; declare it "renewed" or "fixed"`
-	}
-	return ""
 }
 
 // tooBusy is the reason why an exploration is incomplete if the host stalled in every attempt at a
@@ -130,22 +105,27 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
 	e.Profile = m
 	longest = limits.TakeoverLimit(m, ttl.D())
-	// Crash a holder, and time the takeover, unless the lease is declared permanent.
+	// expires is true if the lock itself says that its lease ends. The requests are consulted only if no
+	// kind of lease is declared, so that the lock is not advised to declare a permanent one.
+	expires := m.Deadline || kind == "" && statedExpiry(results[0]).Lease > 0
+	var outlasted time.Duration
+	// Crash a holder, and time the takeover. If the lease is declared permanent, that would delay all
+	// probes by the longest possible wait. The script Crashed then runs only as a probe.
 	if kind != history.Permanent {
 		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
-			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s. "+
-				`If the lock never expires, declare its lease "permanent".`, longest))
+			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s.", longest))
 		})
 		results, err = e.sample(ctx, retry, script.Crashed)
 		slow.Stop()
 		for _, r := range results {
 			measureLease(&m, r)
+			outlasted = max(outlasted, takenAfterCrash(r))
 		}
 	}
-	// Suppose that no takeover was seen, but the lock reports a deadline. The deadline says that the
-	// lease is meant to expire, so the lock must not count as permanent below. Assume a takeover at
-	// that deadline or after the ttl, whichever is later.
-	if m.Takeover == 0 && kind != history.Permanent && m.Deadline {
+	// If no takeover was seen but the lock says that its lease ends, assume that the lease does expire,
+	// at its deadline or after the ttl, whichever is later. The lock then does not count as permanent
+	// below.
+	if m.Takeover == 0 && kind != history.Permanent && expires {
 		m.Takeover = max(ttl, m.Lease)
 	}
 	if m.Takeover == 0 {
@@ -155,6 +135,7 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		// reports a violation.
 		tokens := e.Scenario.Promises(e.Subject).Tokens
 		m = history.Profile{Permanent: true, Renewed: true, Lease: ttl, Takeover: ttl, Tokens: tokens}
+		m.Outlasted = scenario.Duration(outlasted)
 	}
 	m.Lease = min(m.Lease, m.Takeover)
 	m.Manual = once.Manual
@@ -233,6 +214,16 @@ func succession(h history.Events) (first, next history.Event, ok bool) {
 		return isGrant(e) && (e.Client == script.Contender || e.Client == script.Observer)
 	})
 	return h[i], h[i+max(0, j)], j > 0
+}
+
+// takenAfterCrash returns for how long the lock stayed taken after the victim's crash in r, a run of
+// script.Crashed. It returns 0 if another client got the lock, or if the run ended before the crash.
+func takenAfterCrash(r *executor.Result) time.Duration {
+	crash := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Op == history.OpCrash })
+	if _, _, freed := succession(r.History); freed || crash < 0 {
+		return 0
+	}
+	return r.Params.End - r.History[crash].Time()
 }
 
 // measureLease updates m from r, a sample of script.Crashed. In that script, the victim crashes

@@ -68,7 +68,7 @@ func (e *planner) planScripts() (sites []string) {
 		e.Add(script.Probe{Script: s.String()})
 	}
 	for _, s := range script.Scripts() {
-		if s.Suits(e.contract(), e.Profile) {
+		if s.Suits(e.Profile) {
 			e.Add(script.Probe{Script: s.Name})
 		}
 	}
@@ -113,10 +113,11 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.Select(e.lookUp); err != nil {
 		return nil, err
 	}
-	// Profile.Permanent is also set if the lock of a crashed holder should have been freed, but was
-	// not. Most probes take that as given, and may pass. Only the probe that plays script.Crashed
-	// reports it as a problem. So run that probe even if the user has not selected it.
-	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent {
+	// Profile.Permanent means that the lock of a crashed holder was not freed. All other probes take
+	// that as given, and may pass. Only the probe that plays script.Crashed reports it as a problem,
+	// so run that probe even if the user has not selected it. A lease that is declared permanent is
+	// left to e.testLeaseKind.
+	if x := e.Find(script.Crashed); x != nil && e.Profile.Permanent && e.contract().Lease != history.Permanent {
 		x.SetOptional(false)
 	}
 	// The user may test two subjects against each other (Scenario.OtherSubject). The contender then

@@ -161,3 +161,35 @@ func TestSameFileCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestsContradictALeaseWithoutATimer(t *testing.T) {
+	set := wire.Request{Op: "SET", Text: "SET lock-1 me NX PX 30000", Reply: "OK", Lease: 30 * time.Second}
+	setNX := wire.Request{Op: "SETNX", Text: "SETNX lock-1 me", Reply: "1"}
+	del := wire.Request{Op: "DEL", Text: "DEL lock-1", Reply: "1"}
+	expire := func(key string) wire.Request {
+		return wire.Request{Op: "EXPIRE", Text: "EXPIRE " + key + " 30", Reply: "1", Lease: 30 * time.Second}
+	}
+	for _, c := range []struct {
+		requests []wire.Request
+		wrong    bool
+	}{
+		{[]wire.Request{set, del}, true},
+		{[]wire.Request{setNX, expire("lock-1"), del}, true},
+		{[]wire.Request{setNX, del}, false},
+		{[]wire.Request{setNX, expire("lock-1:statistics"), del}, false},
+		{[]wire.Request{setNX, expire("session"), del}, false},
+	} {
+		for _, kind := range []history.LeaseKind{history.Permanent, history.Connection, history.Fixed} {
+			e := newPlanner(&workload.Exploration{Facts: new(workload.Facts)})
+			e.Subject.Contract.Lease = kind
+			e.samples = []*executor.Result{{
+				History:  history.Events{{Op: history.OpAcquire, Phase: history.OK, Lock: "lock-1"}},
+				Requests: c.requests,
+			}}
+			e.samples[0].Scenario.Probe = &script.Probe{Script: script.Once}
+			if got := e.contradiction(); strings.Contains(got, "expire after 30s") != (c.wrong && kind != history.Fixed) {
+				t.Errorf("declared %s, with the requests %+v: got %q", kind, c.requests, got)
+			}
+		}
+	}
+}

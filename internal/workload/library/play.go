@@ -32,6 +32,7 @@ func Play(
 		Timing:     limits.NewTiming(s.Probe.Profile, s.TTL.D()),
 		probe:      *s.Probe,
 		scenario:   s,
+		contract:   subject.ContractFor(s.Promises(subject)),
 		sharedMode: subject.SharedMode,
 	}
 	p.first.Fault = p.probe.Fault

@@ -32,6 +32,8 @@ type player struct {
 	limits.Timing
 	probe    script.Probe
 	scenario scenario.Scenario
+	// contract is what the lock declares.
+	contract history.Contract
 	// sharedMode reports whether the lock can also be acquired in shared mode.
 	sharedMode bool
 	// began is the Driver's time at the start of the probe.

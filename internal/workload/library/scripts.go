@@ -116,18 +116,26 @@ func (p *player) expire() {
 	p.crash(victim)
 	next := p.start(contender, blocking)
 	m := p.probe.Profile
-	if m.Takeover > 0 {
+	limit := limits.TakeoverLimit(m, p.scenario.TTL.D())
+	every := timing.MeasureEvery(p.Period)
+	switch {
+	case p.contract.Lease == history.Permanent:
+		// There must be no takeover. Wait for one as long as if nothing were declared, because the lock
+		// may ignore the ttl and have a long lease of its own.
+		limit = max(limit, p.victimTimeout())
+		every = p.Period
+	case m.Takeover > 0:
 		p.awaitGrant(next)
 		return
 	}
-	// The profile has no takeover time yet, so this run measures it. Meanwhile the observer keeps
+	// The time of a takeover is unknown, so this run measures it. Meanwhile the observer keeps
 	// trying the lock. Each refusal shows that the crashed holder's lease has lasted until then,
 	// which gives a lower bound for the length of a lease.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
-	p.repeat(p.countdown(limits.TakeoverLimit(m, p.scenario.TTL.D())), taken, func() {
+	p.repeat(p.countdown(limit), taken, func() {
 		try = p.try(observer)
-		p.insist(p.countdown(timing.MeasureEvery(p.Period)), next)
+		p.insist(p.countdown(every), next)
 	})
 }
 

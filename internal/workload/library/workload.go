@@ -71,8 +71,10 @@ func (l labs) Play(ctx context.Context, s scenario.Scenario, a workload.Assignme
 }
 
 func (l labs) Lane(p script.Probe) workload.Lane {
+	// If a lease is declared permanent, the script Crashed waits long for a takeover that should not come.
+	watches := p.Script == script.Crashed && l.subject.Contract.Lease == history.Permanent
 	switch {
-	case strings.HasPrefix(p.Script, script.Marathon):
+	case strings.HasPrefix(p.Script, script.Marathon) || watches:
 		return workload.LongLane
 	case disturbsServer(p) && l.serverLab != nil:
 		return workload.ServerLane
