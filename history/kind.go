@@ -50,9 +50,9 @@ func (p *Params) impliedKind() Kind {
 	return KindLibrary
 }
 
-// kindNeeds says in words for which headers impliedKind returns each kind.
+// kindNeeds says in words which headers fit each kind.
 var kindNeeds = map[Kind]string{
-	KindRandom:  "no profile",
+	KindRandom:  "no profile, or that of a library",
 	KindLibrary: "a profile, but neither profile.work nor contract.delivery",
 	KindLeader:  "profile.work, but no contract.delivery",
 	KindTasks:   "a profile and contract.delivery",
@@ -62,10 +62,12 @@ var kindNeeds = map[Kind]string{
 // profile is accepted, because it may be that of a workload which this package does not know.
 func (p *Params) validateKind() error {
 	switch needs, known := kindNeeds[p.Kind]; {
+	case p.Kind == KindRandom && p.impliedKind() == KindLibrary:
+		// A random run may have the profile of a library, but must then state its kind.
 	case known && p.Kind != p.impliedKind():
 		return fmt.Errorf("kind %q contradicts the rest of the header, which must have %s", p.Kind, needs)
 	case p.Kind.IsProbe() && p.Profile == nil:
-		return fmt.Errorf("kind %q stands for a probe, so the history needs a profile; only kind %q has none", p.Kind, KindRandom)
+		return fmt.Errorf("kind %q stands for a probe, so the history needs a profile; only kind %q needs none", p.Kind, KindRandom)
 	case !known && p.Kind != "" && p.Contract.Delivery != "":
 		// Otherwise a misspelled kind would turn off the rules for tasks.
 		return fmt.Errorf("unknown kind %q: a probe with contract.delivery must be of kind %q", p.Kind, KindTasks)

@@ -22,6 +22,8 @@ type Params struct {
 	Kind Kind `json:"kind,omitzero"`
 	// TTL is the lease duration. 0 means that grants never expire.
 	TTL time.Duration `json:"ttl,omitzero"`
+	// TTLs has the lease duration of each client, if the clients differ. TTL is then an upper bound.
+	TTLs []time.Duration `json:"ttls,omitzero"`
 	// MaxClockDriftPPM is the largest clock rate error that the lock must tolerate, in parts per
 	// million.
 	MaxClockDriftPPM int64 `json:"max_clock_drift_ppm,omitzero"`
@@ -66,10 +68,10 @@ type Params struct {
 	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
-	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe,
-	// whose history is also checked against all the default invariants.
+	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe. A
+	// random run measures nothing, and uses only Profile.Deadline, OtherLacksDeadline and LossSignal.
 	Profile *Profile `json:"profile,omitzero"`
-	// RequestTimeout is the timeout for one request that the clients of a probe were given.
+	// RequestTimeout is the timeout for one request that the clients were given.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every limitation a violation; see Contract.
 	Strict bool `json:"strict,omitzero"`

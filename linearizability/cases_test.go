@@ -155,8 +155,8 @@ func TestLocksAreIndependent(t *testing.T) {
 	})
 }
 
-func TestFaultEventsExcuseNothingOutsideProbes(t *testing.T) {
-	const faults = "; cut! c0 0-; pause! c1 0-; delay! c2 0-; outage! c0 0-; lost-write! c0 0-3"
+func TestFaultsExcuseNothingUndeclared(t *testing.T) {
+	const faults = "; cut! c0 0-; pause! c1 0-; delay! c2 0-; outage! c0 0-"
 	eachCase(t, func(t *testing.T, property int, c tableCase) {
 		p, h := historytest.Parse(c.script)
 		if len(h) == 0 || h[len(h)-1].At < 3 {

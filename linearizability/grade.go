@@ -41,6 +41,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 			p.Checked = max(p.Checked, 1)
 		case p.Verdict == verdict.OK && p.Checked == 0:
 			p.Verdict = verdict.NotApplicable
+			if p.Lacks != "" {
+				break // keep the description of the limitation
+			}
 			p.Detail = unexercised
 			if len(p.Exempted) > 0 {
 				p.Detail += ", apart from exempt cases"
@@ -145,8 +148,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
 			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
-		case property.Verdict == verdict.NotApplicable && !rule.AnyRun && property.Checked > 0:
-			// The property has no result yet, and a rule that is only for probes has tested it.
+		case property.Verdict == verdict.NotApplicable && strict.Tally[index.NotExempt] > 0:
+			// The property has no result yet, and this rule has tested it.
 			property.Verdict = verdict.OK
 			property.Detail = "the default invariants hold"
 		}
@@ -228,9 +231,9 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 }
 
 // tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s
-// unchanged if s is a limitation, is already undecided, or does not come from a probe.
+// unchanged if s is a limitation, or is already undecided.
 func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s verdict.Symptom) verdict.Symptom {
-	if s.Grade == verdict.GradeLimitation || s.Undecided || !t.IsProbe() {
+	if s.Grade == verdict.GradeLimitation || s.Undecided {
 		return s
 	}
 	// Apply the rule again, and this time allow for the recorded stalls, in which even a correct lock
@@ -265,9 +268,11 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	if !t.Contract.SharedByThreads && !t.Promises.NoRetake {
 		candidates = append(candidates, history.Contract{SharedByThreads: true})
 	}
-	// Perhaps the lock has the kind of lease that its measured profile suggests.
-	if t.Contract.Lease == "" && t.IsProbe() {
-		candidates = append(candidates, history.Contract{Lease: limits.MeasuredLeaseKind(*t.Profile, t.TTL)})
+	// Perhaps the lock has a kind of lease that it does not declare.
+	if t.Contract.Lease == "" {
+		for _, kind := range likelyLeases(t) {
+			candidates = append(candidates, history.Contract{Lease: kind})
+		}
 	}
 	for _, c := range candidates {
 		p := t.Strictly(ctx)
@@ -281,6 +286,19 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 		}
 	}
 	return history.Contract{}
+}
+
+// likelyLeases returns the kinds of lease that a lock which declares none may have, the likeliest
+// first. The measurements before a probe suggest one kind. A random run shows at most that the lock
+// renews. If it does not show that, a fixed lease comes last, because that kind excuses the most.
+func likelyLeases(t *timeline.Timeline) []history.LeaseKind {
+	switch {
+	case t.IsProbe():
+		return []history.LeaseKind{limits.MeasuredLeaseKind(*t.Profile, t.TTL)}
+	case t.Profile.Renewed:
+		return []history.LeaseKind{history.Renewed}
+	}
+	return []history.LeaseKind{history.Renewed, history.Fixed}
 }
 
 // The function "show" updates the property p to reflect its symptom s. The verdict of a random run
@@ -303,13 +321,30 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 		// The property is already violated, and keeps that description.
 		return
 	case s.Grade == verdict.GradeLimitation:
-		// Any other limitation changes only the description, and not the status.
-		p.Detail = "a limitation, since the lock lacks " + s.Lacks + ": " + s.Detail
+		// Any other limitation changes only the description, and not the status. An undecided property
+		// keeps its description too, because that explains the verdict.
+		if p.Verdict != verdict.Unknown {
+			p.Lacks = s.Lacks
+			p.Detail = s.Detail + "; " + grounds(s, t.Contract)
+		}
 		return
+	case s.Lacks != "":
+		shown.Detail += "; " + grounds(s, t.Contract) // the user has asked for limitations to fail the run
+	case s.Declare.Lease != "":
+		shown.Detail += fmt.Sprintf("; if the lock is meant to work this way, declare its lease %q", s.Declare.Lease)
 	case s.Declare.SharedByThreads:
 		shown.Detail += "; if the threads of a client share the lock, declare shared_by_threads"
 	}
 	*p = shown
+}
+
+// grounds says why the symptom s is a limitation of a lock with the contract c.
+func grounds(s verdict.Symptom, c history.Contract) string {
+	text := "this lock lacks " + s.Lacks
+	if c != (history.Contract{}) {
+		text += ", and declares " + c.String()
+	}
+	return text
 }
 
 // find returns a pointer to the property of v with the given name. The property must exist.

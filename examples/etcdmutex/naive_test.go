@@ -14,7 +14,8 @@ import (
 // predicts.
 func TestNaive(t *testing.T) {
 	spec := Spec()
-	spec.Promises = nil // mutual exclusion and no more
+	spec.Promises = nil      // mutual exclusion and no more
+	spec.Contract.Lease = "" // a declared lease would make the overlap a limitation
 	locktest.Run(t, spec, locktest.OnServer("etcd", startEtcd(t)),
 		locktest.Faults("latency,partition-requests"), locktest.Plan(partitionInTurn()), locktest.Seeds(5),
 		locktest.Clients(2), locktest.Duration(turns*turn), locktest.Turns(turns*turn, 100*time.Millisecond))

@@ -29,9 +29,14 @@ const liveNoticeSlack = 500 * time.Millisecond
 func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
+	var ttls []time.Duration
+	for _, l := range s.Leases {
+		ttls = append(ttls, l.TTL.D())
+	}
 	return history.Params{
 		Kind:             s.Kind,
 		TTL:              s.TTL.D(),
+		TTLs:             ttls,
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		End:              end,
 		// s.LivenessTTLs is the length, in ttls, of the last part of a random run, which has no

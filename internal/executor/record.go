@@ -64,6 +64,10 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		// of the world, which includes the warm-up and any earlier runs with the same clients.
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
+	} else {
+		r.Params.Profile = d.calls.Profile()
+		r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
+		r.Params.Strict = d.scenario.Strict
 	}
 	// List the intervals in which a client may have been cut off from the store, so that the
 	// checker excuses slow calls in those intervals.
@@ -272,5 +276,8 @@ func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	h := d.calls.Extract(locks)
 	p := d.params(d.Now())
 	p.HealAt = p.End
+	// A benchmark must not count a setting as safe if holders overlapped, even if the declared kind of
+	// lease allows that. So check the lock like one with a deadline, for which no expiry is an excuse.
+	p.Profile = &history.Profile{Deadline: true}
 	return linearizability.CheckExclusion(p, h)
 }

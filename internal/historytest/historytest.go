@@ -47,7 +47,7 @@ func Parse(text string) (history.Params, history.Events) {
 // Fault returns a fault of a client or the server for a name such as "cut!", or nil if the name is unknown.
 func Fault(name string, client int) *fault.Fault {
 	return map[string]*fault.Fault{
-		"delay!":       {Effect: fault.Latency, Target: client, Amount: 1},
+		"delay!":       {Effect: fault.Hold, Target: client},
 		"late!":        {Effect: fault.DelayRequest, Target: client, Trigger: fault.Trigger{Nth: 1}},
 		"cut!":         {Effect: fault.Partition, Target: client},
 		"pause!":       {Effect: fault.Pause, Target: client},

@@ -288,7 +288,7 @@ func TestLimitationNamesItsGrounds(t *testing.T) {
 func TestLimitationOfARandomRunIsShown(t *testing.T) {
 	for _, p := range []verdict.Property{
 		{Verdict: verdict.Violation, Informational: true},
-		{Verdict: verdict.OK, Evidence: verdict.Evidence{Checked: 9, Exempted: map[string]int{"may-have-expired": 1}}},
+		{Verdict: verdict.OK, Lacks: "a deadline"},
 	} {
 		p.Name, p.Class, p.Detail = verdict.MutualExclusion, verdict.Safety, "two holders"
 		r := &executor.Result{Verdict: verdict.Verdict{Verdict: verdict.OK, Properties: []verdict.Property{p}}}

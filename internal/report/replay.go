@@ -30,6 +30,9 @@ func ReplayLine(s scenario.Scenario) string {
 	if s.Processes && !s.ImpliesProcesses() {
 		words = append(words, "--processes")
 	}
+	if s.Strict {
+		words = append(words, "--strict")
+	}
 	add(s.Clients != d.Clients, "--clients", strconv.Itoa(s.Clients))
 	add(s.Locks != d.Locks, "--locks", strconv.Itoa(s.Locks))
 	server := s.Backend != scenario.BackendSim // servers have other defaults

@@ -144,11 +144,8 @@ func seedProperties(s *search.Summary) (all []verdict.Property) {
 		if s.Seeds > 1 {
 			p.Events = nil
 		}
-		if s.Seeds > 1 && p.Verdict == verdict.OK {
+		if s.Seeds > 1 && p.Verdict == verdict.OK && !isLimitation(p) {
 			p.Detail = "held in " + humanize.Counted(s.Seeds, "seed")
-			if isLimitation(p) {
-				p.Detail += ", apart from overlaps that have an excuse"
-			}
 		}
 		p.Detail = clean(p.Detail)
 		all = append(all, p)
@@ -156,13 +153,10 @@ func seedProperties(s *search.Summary) (all []verdict.Property) {
 	return all
 }
 
-// isLimitation reports whether p did not hold, in a way that does not fail the run. Each exemption from mutual
-// exclusion is an overlap. What happens to a resource that ignores the lock's tokens is not the lock's doing.
+// isLimitation reports whether p did not hold, in a way that does not fail the run. What happens to a resource
+// that ignores the lock's tokens is not the lock's doing.
 func isLimitation(p verdict.Property) bool {
-	if p.Name == verdict.MutualExclusion && p.Verdict == verdict.OK {
-		return len(p.Exempted) > 0
-	}
-	return p.Informational && p.Verdict == verdict.Violation && p.Name != verdict.ProtectedEffectUnfenced
+	return p.Lacks != "" || p.Informational && p.Verdict == verdict.Violation && p.Name != verdict.ProtectedEffectUnfenced
 }
 
 // propertyLabel returns what a property counts as.
@@ -186,7 +180,7 @@ func (v *view) addProperties(properties []verdict.Property) {
 	brief := table{brief: true}
 	for i, p := range properties {
 		class, label, status := string(p.Class), propertyLabel(p), p.Verdict
-		if p.Informational {
+		if p.Informational || isLimitation(p) {
 			status = verdict.NotApplicable
 		}
 		v.Checks = append(v.Checks, check{group: class, name: p.Name, message: p.Detail, status: status})

@@ -46,6 +46,7 @@ type runFlags struct {
 	duration  time.Duration
 	drift     string
 	processes bool
+	strict    bool
 	workers   int
 	workload  []string
 	output    outputFlags
@@ -100,6 +101,7 @@ draws the first seed, and prints it with the command that repeats the run.`,
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
 	fl.DurationVar(&f.budget, "budget", 0, "run as many seeds as fit into this time, divided evenly among fault groups")
 	registerProcesses(fl, &f.processes)
+	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
 	f.output.register(fl)
 	registerCompletions(cmd)
 	return cmd
@@ -241,6 +243,7 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 	s := scenario.Scenario{
 		Subject: f.subject, OtherSubject: f.other, Backend: backend, Clients: f.clients, Locks: f.locks, TTL: scenario.Duration(f.ttl),
 		RenewEvery: scenario.Duration(f.renew), Duration: scenario.Duration(f.duration), MaxClockDriftPPM: drift, Kinds: kinds,
+		Strict: f.strict,
 	}
 	if drift <= 0 {
 		return s, 0, fmt.Errorf("--max-clock-drift is %s and must be more than 0", f.drift)

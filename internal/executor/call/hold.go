@@ -210,6 +210,9 @@ func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	before, was := g.until, g.bounded
 	g.until, g.bounded = v.until, true
 	end, ended := g.c.m.ReachedAt(v.until, v.at)
+	if !ended {
+		g.c.run.deadlines[g.c.index%2].Store(true)
+	}
 	switch {
 	case ended: // the current deadline has passed
 		if !g.expired {

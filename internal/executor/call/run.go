@@ -1,6 +1,7 @@
 package call
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -22,6 +23,9 @@ type Run struct {
 	resource *resource
 	// The field health tracks whether a real server has recently failed to respond to a request.
 	health serverHealth
+	// deadlines records whether a lease has told its holder when it will end. Element 0 is for the
+	// clients with an even index, and element 1 for the others, which may run a second subject.
+	deadlines [2]atomic.Bool
 	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
 	// needs no mutex, because the simulator runs one goroutine at a time.
 	Oracle OracleChecks
@@ -58,6 +62,18 @@ func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Durat
 
 // Promises returns what the subject promises with the settings of the run.
 func (r *Run) Promises() history.Promises { return r.promises }
+
+// Profile returns what is known about the lock without measuring it: whether its leases have had a
+// deadline so far, and whether it declares a loss signal. The events alone do not show either. For
+// example, a lock whose deadlines are all too late never has an expiry recorded.
+func (r *Run) Profile() *history.Profile {
+	even := r.deadlines[0].Load()
+	odd := r.deadlines[1].Load()
+	if r.scenario.OtherSubject == "" {
+		return &history.Profile{Deadline: even || odd, LossSignal: r.subject.LossSignal}
+	}
+	return &history.Profile{Deadline: even, OtherLacksDeadline: !odd, LossSignal: r.subject.LossSignal}
+}
 
 // Note adds e to the history. If e.At is 0, the event gets the current time. If the run is not a
 // probe, Note drops the events that only a probe needs.

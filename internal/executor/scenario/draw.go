@@ -105,6 +105,7 @@ func (s Scenario) Seeded(subject subjects.Subject) bool {
 		RenewEvery:       s.RenewEvery,
 		MaxClockDriftPPM: s.MaxClockDriftPPM,
 		Duration:         s.Duration,
+		Strict:           s.Strict,
 		Workload:         s.Workload,
 		Kinds:            s.Kinds,
 	}.WithDefaults().Draw(subject, s.Seed, s.ClockRatePPM)

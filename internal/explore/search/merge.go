@@ -130,8 +130,12 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 	for i := range a {
 		count := a[i].Count + b[i].Count
 		evidence := verdictops.Sum(a[i].Evidence, b[i].Evidence)
+		passed := a[i].Verdict == verdict.OK || b[i].Verdict == verdict.OK
 		if worse(b[i], a[i]) {
 			a[i] = b[i]
+		}
+		if passed && a[i].Verdict == verdict.NotApplicable {
+			a[i].Verdict = verdict.OK // the run with a limitation had no other case, but another run did
 		}
 		a[i].Count = count
 		a[i].Evidence = evidence
@@ -146,14 +150,18 @@ func worse(b, a propertyResult) bool {
 	// An informational result, such as a known limitation of the lock, does not affect the verdict.
 	// It is worse than a pass, so that the summary shows it. It is better than a violation or an
 	// unknown result that does affect the verdict, so that it cannot hide one.
+	fails := func(p propertyResult) bool { return p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown }
 	if a.Informational != b.Informational {
-		fails := func(p propertyResult) bool { return p.Verdict == verdict.Violation || p.Verdict == verdict.Unknown }
 		if a.Informational {
 			return fails(b)
 		}
 		return !fails(a)
 	}
-	if a.Verdict != b.Verdict {
+	// Likewise, a limitation is worse than a pass, and better than a failure.
+	if (a.Lacks == "") != (b.Lacks == "") && !fails(a) && !fails(b) {
+		return b.Lacks != ""
+	}
+	if a.Verdict != b.Verdict && (a.Lacks == "" || b.Lacks == "") {
 		return verdictops.Worst(a.Verdict, b.Verdict) == b.Verdict
 	}
 	if a.Verdict == verdict.Violation && a.Size != b.Size {

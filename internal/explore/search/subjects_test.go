@@ -92,7 +92,7 @@ func caught(t testing.TB, subject subjects.Subject, first uint64, most int) (aft
 		s := campaign(t, Campaign{Base: fixture.Default(t, subject.Name, faults), First: first + uint64(after), Seeds: most - after, StopAfter: 1})
 		after += s.Seeds
 		for _, f := range s.Failures {
-			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == verdict.Violation {
+			if p, ok := f.Verdict.Property(subject.Breaks); ok && p.Verdict == verdict.Violation && !p.Informational {
 				return after, f
 			}
 		}
@@ -151,8 +151,8 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 		first += 40
 	}
 	s := campaign(t, Campaign{Subject: reference.Subject(), Base: light(fixture.Default(t, reference.Name, "lost-write")), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
-	if s.Verdict != verdict.Violation || len(s.Failures) == 0 {
-		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
+	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.Violation && p.Lacks == "" {
+		t.Fatalf("mutual exclusion is %s without a limitation: a store that loses writes breaks any lock", p.Verdict)
 	}
 	for _, f := range s.Failures {
 		if !f.Verdict.StoreContractBroken || !f.Params.StoreContractBroken {

@@ -142,14 +142,16 @@ func vacuous(s *Summary) string {
 		return "no two clients ever requested the lock at the same time"
 	}
 	var promises history.Promises
+	expires := true
 	if s.Sample != nil {
 		promises = s.Sample.Params.Promises
+		expires = s.Sample.Params.Contract.Lease != history.Permanent
 	}
 	// abandons says that the workload sometimes stops renewing a lease and lets it expire.
 	abandons := promises.RenewalOff && s.Base.Workload.Abandon > 0
 	// endsLeases says that crashes or faults should have ended a lease in at least one of several
 	// runs.
-	endsLeases := s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
+	endsLeases := expires && s.Seeds > 1 && (s.Base.Workload.Die > 0 || slices.ContainsFunc(s.Base.Kinds, stopsRenewals))
 	// enough says that the rarer situations can be expected too; see fullCoverageSeeds.
 	enough := !simulated || s.Seeds >= fullCoverageSeeds
 	for _, need := range []struct {

@@ -14,10 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -156,7 +156,7 @@ const cannotShare = "clients of this adapter cannot share a process, which is sl
 // discoverLossSignal does nothing if the clients run two different subjects (see
 // Scenario.OtherSubject), because the signal of one subject says nothing about the other.
 func (e *planner) discoverLossSignal() {
-	told := func(x workload.Planned) bool { return x.Ran() && signalsLoss(x.Result().History) }
+	told := func(x workload.Planned) bool { return x.Ran() && limits.SignalsLoss(x.Result().History) }
 	if e.Profile.LossSignal || e.Scenario.OtherSubject != "" || !slices.ContainsFunc(e.Plan(), told) {
 		return
 	}
@@ -169,17 +169,6 @@ func (e *planner) discoverLossSignal() {
 			e.Forget(x)
 		}
 	}
-}
-
-// signalsLoss reports whether a holder in h was told that it had lost its lease. A loss at the instant
-// of the holder's crash does not count, because the executor records that loss itself.
-func signalsLoss(h history.Events) bool {
-	return slices.ContainsFunc(h, func(lost history.Event) bool {
-		crash := func(e history.Event) bool {
-			return e.Op == history.OpCrash && e.Client == lost.Client && e.At == lost.At
-		}
-		return lost.Op == history.OpLost && !slices.ContainsFunc(h, crash)
-	})
 }
 
 // warnOfLongLease tells the user how long the probes will take, if a long lease makes them slow.

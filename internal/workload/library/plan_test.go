@@ -106,16 +106,6 @@ func TestOpaqueRequestsAreProbedByPosition(t *testing.T) {
 	}
 }
 
-func TestLossAtACrashIsNoLossSignal(t *testing.T) {
-	lost := history.Event{At: 5, Op: history.OpLost}
-	if signalsLoss(history.Events{lost, {At: 5, Op: history.OpCrash}}) {
-		t.Error("a loss that the crash made the executor presume counts as a signal")
-	}
-	if !signalsLoss(history.Events{lost, {At: 6, Op: history.OpCrash}}) {
-		t.Error("a loss before a crash does not count as a signal")
-	}
-}
-
 // A second fault there would meet the turn with which the new process warms up, and nothing would end it.
 func TestNoSecondFaultFollowsACrash(t *testing.T) {
 	for first, want := range map[fault.Effect]bool{fault.ResetRequest: true, fault.Crash: false} {

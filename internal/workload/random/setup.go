@@ -84,8 +84,10 @@ func CheckSetup(
 		}
 	}
 	// If the lock seems stuck, the reason may be that the library ignores the ttl and uses a longer
-	// lease. Every takeover then comes later than the checker expects.
-	if r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInPrologue(r)) {
+	// lease. Every takeover then comes later than the checker expects. A permanent lease is never
+	// taken over, so there is nothing to measure.
+	expires := r.Params.Contract.Lease != history.Permanent
+	if expires && r.Coverage.Grants > 0 && (status(verdict.Progress) == verdict.Violation || noTakeoverInPrologue(r)) {
 		if err := c.fixedLease(ctx, time.Duration(r.Params.LivenessTTLs)*s.TTL.D()); err != nil {
 			return err
 		}

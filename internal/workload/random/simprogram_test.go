@@ -1,6 +1,7 @@
 package random_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"testing"
@@ -25,6 +26,8 @@ import (
 // the subject protocol, but needs no compiler. The zero value is correct.
 type expiring struct {
 	promises history.Promises
+	// declares is the kind of lease that the lock declares. The default is a fixed lease.
+	declares history.LeaseKind
 	// lease returns the expiry of the key. nil: the ttl.
 	lease func(ttl time.Duration) time.Duration
 	// poll is the time between attempts. 0: that of the settings.
@@ -60,7 +63,7 @@ func (e expiring) newCampaign(t *testing.T, faults string, seeds int) search.Cam
 	t.Helper()
 	var key expiringKey
 	subject := subjects.Subject{Spec: subject.Spec{
-		Name: "expiring", Contract: history.Contract{Lease: history.Fixed},
+		Name: "expiring", Contract: history.Contract{Lease: cmp.Or(e.declares, history.Fixed)},
 		Promises: func(subject.Settings) history.Promises { return e.promises },
 		New: func(env subject.Env) (subject.Locker, error) {
 			n := env.Observe.(*call.Client).Node()
@@ -132,7 +135,9 @@ func (c *expiringClient) Send(line []byte) error {
 	case protocol.Cancel:
 		c.cancel()
 	case protocol.Check:
-		answer(c.state())
+		a := c.state()
+		a.Confirmed = c.expiredOnly && a.Type == protocol.OK
+		answer(a)
 	case protocol.Release:
 		if c.releaseFailure != "" {
 			answer(protocol.Response{Type: protocol.Error, Message: c.releaseFailure})
@@ -196,7 +201,7 @@ func TestProgramVerdicts(t *testing.T) {
 		broken string // the property that must be violated, if any
 	}{
 		"correct":                {expiring{}, "suspend,pause,crash", ""},
-		"never renews":           {expiring{endless: true}, "none", verdict.MutualExclusion},
+		"never renews":           {expiring{endless: true, declares: history.Renewed}, "none", verdict.MutualExclusion},
 		"expired on waking":      {expiring{expiredOnly: true}, "pause,clock-rate", ""},
 		"killed before waking":   {expiring{expiredOnly: true}, "pause,crash", ""},
 		"not expired on waking":  {expiring{expiredOnly: true, monotonic: true}, "suspend", verdict.MutualExclusion},
@@ -218,6 +223,36 @@ func TestProgramVerdicts(t *testing.T) {
 				t.Errorf("%s is not violated", c.broken)
 			}
 		})
+	}
+}
+
+// The workload holds a lock for longer than a fixed lease lasts. That is a limitation, as in a probe.
+func TestFixedLeaseWithoutDeadline(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		lock   expiring
+		strict bool
+		want   verdict.Status
+	}{
+		{"correct", expiring{endless: true}, false, verdict.OK},
+		{"strict", expiring{endless: true}, true, verdict.Violation},
+		{"short", expiring{endless: true, lease: func(ttl time.Duration) time.Duration { return ttl / 2 }}, false, verdict.Violation},
+		{"wrong deadline", expiring{monotonic: true}, false, verdict.Violation},
+	} {
+		campaign := c.lock.newCampaign(t, "suspend,crash", 6)
+		campaign.Base = campaign.Base.WithLongHolds()
+		campaign.Base.Strict = c.strict
+		if c.want == verdict.Violation {
+			campaign.Seeds = 200
+			campaign.StopAfter = 1
+		}
+		s, err := campaign.Run(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := property(t, s, verdict.MutualExclusion); s.Verdict != c.want || (p.Lacks != "") != (c.want == verdict.OK) {
+			t.Errorf("%s: %s %s: %+v", c.name, s.Verdict, s.Vacuous, s.Properties)
+		}
 	}
 }
 

@@ -81,11 +81,7 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 
 	// Derive what depends on the whole history.
 	x.collectPauses(p)
-	// The events that record faults can excuse a lock only in a probe. Other runs describe their
-	// faults in p instead.
-	if p.Kind.IsProbe() {
-		x.addServerFaults()
-	}
+	x.addServerFaults()
 	x.deriveExpiries(p)
 	return x, nil
 }
@@ -104,6 +100,7 @@ func (b *builder) add(i int, e *history.Event) error {
 	case e.Op == history.OpTamper:
 		l := b.lock(e.Lock)
 		l.Tampered = append(l.Tampered, e.Time())
+		l.Edited = append(l.Edited, e.Time())
 		return nil
 	case e.Op.OfProbe():
 		b.addOfProbe(i, e)
@@ -133,12 +130,10 @@ func (b *builder) add(i int, e *history.Event) error {
 	return nil
 }
 
-// addOfProbe handles an event that matters only in a probe (see history.Op.OfProbe), and ignores it
-// in any other run. The event is indexed only if it begins, cancels or ends a call, such as a
-// manual renewal or a reentry.
+// addOfProbe handles an event that belongs to no process (see history.Op.OfProbe). The event is
+// indexed only if it begins, cancels or ends a call, such as a manual renewal or a reentry.
 func (b *builder) addOfProbe(i int, e *history.Event) {
 	switch {
-	case !b.params.Kind.IsProbe():
 	case e.Op == history.OpCancel:
 		b.cancel(i, e, func(k *Call) bool { return k.Grant == e.Grant })
 	case callNames[e.Op] == "": // not a call, but a fault, a request or the like

@@ -15,9 +15,8 @@ import (
 	"sort"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // deriveExpiries computes the Bounds of every grant. A grant may end without being released in
@@ -418,12 +417,17 @@ func OrForever(d time.Duration) time.Duration {
 	return d
 }
 
-// addServerFaults handles the faults that break the server's guarantees, such as a lost write. It
-// records the start and the end of each such fault as tampering with every lock. Like tampering,
-// such a fault can change a record without any call of a client.
+// MayEndAnyLease reports whether f makes the server drop leases early, whichever lock they belong to.
+// A fault that changes one record is not among these, because an OpTamper says which lock it hit.
+func MayEndAnyLease(f fault.Fault) bool {
+	return f.Effect == fault.LostWrite || f.Effect == fault.StoreClock
+}
+
+// addServerFaults records the start and the end of each fault that may end any lease as tampering
+// with every lock. Like tampering, such a fault can change a record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpFault && faultinfo.Impact(*e.Fault) == faulttable.BreaksContract {
+		if e := &x.Events[i]; e.Op == history.OpFault && MayEndAnyLease(*e.Fault) {
 			for _, l := range x.Locks {
 				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.Time()), e.Time())
 			}

@@ -82,9 +82,10 @@ type Lock struct {
 	// of an acquire (see Call.Revived).
 	Attempts []*Call
 	// Tampered lists, in ascending order, the times at which something other than a client changed
-	// the lock's record. In a probe, a fault that breaks the server's guarantees counts as such a
-	// change.
+	// the lock's record. A fault of the server that may end any lease counts as such a change.
 	Tampered []time.Duration
+	// Edited is like Tampered, but without the faults of the server. It has the times of OpTamper.
+	Edited []time.Duration
 	// Damaged has, for each element of Tampered, the interval in which that change may affect calls.
 	Damaged []Span
 }

@@ -111,7 +111,7 @@ func checkStuck(p *timeline.Pass, d *demand) bool {
 		if late, ok := p.Overdue(k.Client, index.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
 			s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
 			// A lock whose leases never expire cannot recover from a lease that a fault left behind.
-			if p.Contract.Lease == history.Permanent && leftBehind(p, k.Lock, late.To) {
+			if p.Contract.Lease == history.Permanent && p.LeftBehind(k.Lock, late.To) {
 				s.Grade = verdict.GradeLimitation
 				s.Lacks = "an expiry"
 			}
@@ -153,23 +153,6 @@ func checkBlocked(p *timeline.Pass, d *demand) {
 		p.Report(s, []int{d.first.Began, d.last.Began, p.LastGrant(d.last.Lock, d.To)},
 			"waited for %s after a brief fault, though nobody held the lock", index.Text(d.To-from))
 	}
-}
-
-// leftBehind reports whether a fault that began by the given time may have left a lease of the lock
-// in the store. That can happen in two ways. The fault may hit a holder, which then does not
-// release the lock. Or it may hit an acquire, whose caller never learns that the lock was granted.
-func leftBehind(p *timeline.Pass, lock string, at time.Duration) bool {
-	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		unreleased := func(h *index.Hold) bool {
-			released := h.Grant.Release.Succeeded() || h.Grant.LastSuccess(history.OpRepeat, at) != nil
-			return f.Hits(h.Client) && h.Acquire.From <= p.WithRecovery(f).To && !released
-		}
-		inDoubt := func(k *index.Call) bool {
-			hit := f.Hits(k.Client) && f.Overlaps(k.From, k.To)
-			return hit && k.Op == history.OpAcquire && k.Lock == lock
-		}
-		return f.From <= at && (slices.ContainsFunc(p.HoldsOf(lock), unreleased) || slices.ContainsFunc(p.Calls, inDoubt))
-	})
 }
 
 // workResumes checks that an application is never idle for longer than [limits.WorkLimit] while no

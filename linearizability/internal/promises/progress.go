@@ -52,10 +52,16 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 	}
 	granted := 0              // the number of locks with a grant after HealAt
 	var requested *index.Lock // the first lock with an acquire in progress after HealAt, or nil
+	var abandoned *index.Lock // the first lock that is stuck behind a permanent lease, or nil
 	for _, l := range x.Locks {
 		// Report at most one violation for each lock.
 		idle := slices.Concat(x.idleLock(l, bound, x.deathsInQueue(l, p)), x.idlePermit(l, p))
-		if i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); i >= 0 {
+		switch i := slices.IndexFunc(idle, func(t idleTime) bool { return x.tooLong(t, p) }); {
+		case i < 0:
+		case p.Contract.Lease == history.Permanent && !p.Strict && x.pass.LeftBehind(l.Name, idle[i].to.at):
+			// A lock whose leases never expire cannot recover from a lease that a fault left behind.
+			abandoned = cmp.Or(abandoned, l)
+		default:
 			x.stuck(l, idle[i], p)
 		}
 		// Each grant after HealAt is a case. An earlier grant is exempt, because progress is not
@@ -76,6 +82,9 @@ func (x *checker) progress(p *history.Params) verdict.Property {
 	}
 	after := index.Text(heal)
 	switch {
+	case len(x.violations) == 0 && abandoned != nil:
+		return verdict.Property{Verdict: verdict.OK, Lacks: "an expiry", Detail: fmt.Sprintf(
+			"%s stayed taken after a fault; this lock lacks an expiry, and declares %s", abandoned.Name, p.Contract)}
 	case len(x.violations) > 0 || granted > 0:
 		return x.result(first, "%s granted after %s, none stalled for more than %s",
 			humanize.Counted(granted, "lock"), after, index.Text(bound))

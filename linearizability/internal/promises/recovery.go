@@ -52,10 +52,7 @@ func (x *checker) recovery(p *history.Params) verdict.Property {
 		next, _ := slices.BinarySearch(incidents, time.Duration(found.At)+1)
 		at := incidents[next-1]
 		what := "the store lost writes"
-		// In a random run, l.Tampered lists only changes of the record from outside. In a probe, it
-		// also lists faults of the server, such as a lost write. The two cannot be told apart here, so
-		// a probe keeps the default wording.
-		if slices.Contains(l.Tampered, at) && !x.pass.IsProbe() {
+		if slices.Contains(l.Edited, at) {
 			what = "the record was changed from outside"
 		}
 		found.Detail = fmt.Sprintf("%s at %s, and after the limit of %s, %s",

@@ -315,10 +315,10 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := p.Overlap(overlap)
 	// A holder may have asked, after the overlap began, whether its lease was valid, and been told
-	// that it was. In a probe, add that answer to the symptom's events. It shows that the lock misled
+	// that it was. Add that answer to the symptom's events. It shows that the lock misled
 	// the holder, and so explains why an expiry does not excuse the hold.
 	for _, h := range overlap {
-		if p.IsProbe() && h.Confirmed >= s.At && h.From < s.At {
+		if h.Confirmed >= s.At && h.From < s.At {
 			s.Events = append(s.Events, h.Confirmation)
 		}
 	}
@@ -349,10 +349,9 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 // tokensRise checks that fencing tokens rise in the order of the holds. It does not apply to a
 // semaphore, whose holds have no order, or to an application, whose tokens are not visible.
 func tokensRise(p *timeline.Pass) {
-	// A probe checks tokens even if the lock does not promise them. An adapter that reports tokens at
-	// all is taken to claim that they can be used for fencing.
-	fences := p.Promises.Tokens || p.IsProbe()
-	if !fences || p.Permits() > 1 || p.HasReplicas() {
+	// Tokens are checked even if the lock does not promise them. An adapter that reports tokens at all
+	// is taken to claim that they can be used for fencing.
+	if p.Permits() > 1 || p.HasReplicas() {
 		return
 	}
 	for lock, holds := range p.Holds {
@@ -372,10 +371,9 @@ func tokensRise(p *timeline.Pass) {
 			checkTokens(p, inEpoch, "")
 		}
 
-		// If the tokens rise within every epoch, a probe also compares them across epochs. A failure
+		// If the tokens rise within every epoch, also compare them across epochs. A failure
 		// there is only a limitation, because it takes a server fault to reset the tokens.
-		resets := len(l.Tampered) > 0 && p.IsProbe()
-		if resets && len(p.Symptoms) == before {
+		if len(l.Tampered) > 0 && len(p.Symptoms) == before {
 			checkTokens(p, holds, "tokens that survive a server fault")
 		}
 	}
@@ -448,8 +446,8 @@ func mayHaveRegained(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
 	g := h.Grant
 	// The client may have acquired or reentered the lock in the meantime.
 	retaken := g.Retaken <= at || h.Grant.LastSuccess(history.OpReenter, at) != nil
-	// In a random run, a change of the record from outside may have put an older record back.
-	restored := g.Lock.NextTamper(h.From) <= at && !p.IsProbe()
+	// A change of the record from outside may have put an older record back.
+	restored := slices.ContainsFunc(g.Lock.Edited, func(edit time.Duration) bool { return h.From <= edit && edit <= at })
 	return p.Exempts(retaken, index.ExemptOwnLease) || p.Exempts(restored, index.ExemptTampered)
 }
 

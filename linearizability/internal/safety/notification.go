@@ -16,7 +16,7 @@ import (
 )
 
 var notificationRules = []timeline.Rule{
-	{Property: verdict.LossNotice, Check: lossSignaled},
+	{Property: verdict.LossNotice, Check: lossSignaled, AnyRun: true},
 	{Property: verdict.MutualExclusion, Check: workEndsWithLease},
 	{Property: verdict.LeaseKept, Check: noLossAfterRelease, AnyRun: true},
 }
@@ -29,6 +29,9 @@ func lossSignaled(p *timeline.Pass) {
 		return
 	}
 	for _, h := range p.AllHolds() {
+		if p.Promises.RenewalOff && !h.Grant.AutoRenew {
+			continue // the holder has asked for a lease that runs out, and needs no signal to know that
+		}
 		silent := silentUntil(p, h)
 		for _, rival := range h.Later() {
 			if rival.From >= silent {
@@ -42,8 +45,8 @@ func lossSignaled(p *timeline.Pass) {
 }
 
 // silentUntil returns the time until which the holder of h was left without a loss signal. The
-// silence ends when the signal comes, when the holder releases the lock or crashes, or when the
-// history ends. It does not end at the lease's deadline, because the code that uses the lock may
+// silence ends when the signal comes, when the holder releases the lock, is closed or crashes, or when
+// the history ends. It does not end at the lease's deadline, because the code that uses the lock may
 // ignore the deadline and watch only the signal.
 func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 	g := h.Grant
@@ -53,7 +56,7 @@ func silentUntil(p *timeline.Pass, h *index.Hold) time.Duration {
 		// until the end of h.
 		return min(h.To, p.End)
 	}
-	return min(max(h.To, min(g.Lost, g.GivenUp())), p.End)
+	return min(max(h.To, min(g.Lost, g.GivenUp(), g.Closed)), p.End)
 }
 
 // replaces reports whether rival, a hold that began after h, has taken the place of h.
@@ -72,10 +75,11 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
 	// If they do, some holder has lost its permit, but the history does not say which. Assume that it
-	// was the holder of h if the lock renews its leases and a fault has hit that client, because the
-	// fault may have stopped its renewals.
-	scope, _ := p.FaultScope(h.Client, rival.From)
-	return scope == limits.ThisClient && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
+	// was the holder of h if the lock renews its leases and a fault has hit that holder alone, because
+	// the fault may have stopped its renewals.
+	hit := func(o *index.Hold) bool { return len(faultsOf(p, o, rival.From)) > 0 }
+	alone := hit(h) && !slices.ContainsFunc(others, func(o *index.Hold) bool { return o.Client != h.Client && hit(o) })
+	return alone && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
 }
 
 // showsLossUntil returns the time until which the rival's hold proves that the holder of h does not
@@ -112,6 +116,10 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	// because that call may have to wait for the rival. Until it returns, the caller cannot ask
 	// whether its lease is still valid.
 	gaps := p.Pauses(h.Client)
+	if p.MayPrecede(rival, h) {
+		// The rival may be the client that has lost the lock, and cannot notice that while it is paused.
+		gaps = append(gaps, p.Pauses(rival.Client)...)
+	}
 	for _, k := range h.Grant.CallsOf(history.OpReenter) {
 		if k.From <= from {
 			gaps = append(gaps, k.Span)

@@ -20,7 +20,7 @@ import (
 var retentionRules = []timeline.Rule{
 	{Property: verdict.LeaseKept, Check: leaseRetained},
 	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
-	{Property: verdict.LeaseKept, Check: leaseIsPermanent},
+	{Property: verdict.LeaseKept, Check: leaseIsPermanent, AnyRun: true},
 	{Property: verdict.Recovery, Check: grantReplicated},
 }
 
@@ -170,7 +170,7 @@ func leaseIsPermanent(p *timeline.Pass) {
 		// the holder may have released it. Or the holder's new process may have asked for the lock, found
 		// its own record, and released that.
 		askedAgain := p.LastEvent(h.Client, next.From, history.OpAcquire) > h.Ended
-		freedByClient := askedAgain || p.SharedWithThread(h)
+		freedByClient := askedAgain || p.SharedWithThread(h) || h.Grant.MayEndEarly
 		if p.Exempts(p.ServerFault(h) <= next.From, index.ExemptTampered) || p.Exempts(freedByClient, index.ExemptOwnLease) {
 			continue
 		}

@@ -19,23 +19,25 @@ import (
 // with one exception. If the lease is declared fixed, but the profile shows that the library renews
 // it, the lease counts as renewed. That makes the check stricter, because a fixed lease may expire
 // without any fault, whereas a renewed lease may expire only if its holder is kept from renewing.
+//
+// A lease that is declared to expire counts as undeclared if the history does not give its length.
 func (p *Pass) LeaseKind() history.LeaseKind {
-	if p.Contract.Lease == history.Fixed && p.Profile.Renewed {
+	switch declared := p.Contract.Lease; {
+	case p.TTL == 0 && (declared == history.Fixed || declared == history.Renewed):
+		return ""
+	case declared == history.Fixed && p.Profile.Renewed:
 		return history.Renewed
 	}
 	return p.Contract.Lease
 }
 
 // UnavoidableExpiry returns the time from which the lease of h may have expired although the lock
-// did everything right. It returns Never if nothing excuses an expiry. An expiry can be excused
-// only in a probe, and only if the contract declares a kind of lease that can expire.
+// did everything right. It returns Never if nothing excuses an expiry. In particular, it returns
+// Never if the contract declares no kind of lease, and if it declares that leases never expire.
 func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
-	if !p.IsProbe() {
-		return index.Never
-	}
 	switch p.LeaseKind() {
 	case history.Fixed:
-		return p.LeaseStart(h) + p.ShortestLease
+		return p.LeaseStart(h) + p.timingOf(h.Client).ShortestLease
 	case history.Renewed:
 		return p.missedRenewal(h)
 	case history.Connection:
@@ -50,8 +52,7 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 // time must be estimated, because a blocking acquire may wait long before the server grants the
 // lease. The estimate is never before the acquire began.
 func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
-	if k := h.Grant.LastSuccess(history.OpExtend, index.Never); k != nil {
-		// The holder has renewed the lease manually, so the lease counts from the last such renewal.
+	if k := t.lastRenewal(h); k != nil {
 		return k.From
 	}
 	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
@@ -67,7 +68,11 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
 		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
-		if f.Hits(h.Client) && f.Overlaps(h.Acquire.From, h.Acquire.To) && !ofEarlierCall {
+		// A wrong clock holds up no reply. Nor does a fault that ended long before the grant: a lease
+		// that was taken during that fault would have expired since.
+		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-t.Period), h.Acquire.To)
+		holdsUp := recent && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
+		if f.Hits(h.Client) && holdsUp && !ofEarlierCall {
 			// The server may have granted the lease just as the fault began, and the fault may then have
 			// held up the reply. So the lease may be as old as the fault.
 			start = min(start, f.From)
@@ -81,11 +86,34 @@ func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
 	return max(h.Acquire.From, start-limits.LeaseStartSlack(t.Lease))
 }
 
+// lastRenewal returns the last successful call that is known to have extended the lease of h, or nil.
+// The lease counts from that call.
+func (t *Timeline) lastRenewal(h *index.Hold) *index.Call {
+	g := h.Grant
+	if len(g.Calls) == 0 {
+		return nil
+	}
+	if k := g.LastSuccess(history.OpExtend, index.Never); k != nil {
+		return k
+	}
+	// Once the client has acquired or reentered the lock again, a renewal may belong to a new lease.
+	until := min(h.Known, g.Retaken)
+	for _, k := range g.CallsOf(history.OpReenter) {
+		until = min(until, k.From)
+	}
+	// A renewal that returned after a takeover cannot have kept the lease alive until that takeover.
+	if i := slices.IndexFunc(h.Later(), h.Excludes); i >= 0 && t.Permits() == 1 {
+		until = min(until, h.Later()[i].From)
+	}
+	return g.LastSuccess(history.OpRenew, until)
+}
+
 // missedRenewal returns the earliest time at which the renewed lease of h may have expired because
 // its holder was unable to renew, or Never. An interruption is a time in which the holder could not
 // renew, such as a long pause; see interruptionsOf.
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
+	start := p.LeaseStart(h)
 	for _, i := range p.interruptionsOf(h.Client) {
 		reach := i.Span     // the times at which the interruption can harm a lease
 		expiry := i.tooLong // the earliest time at which it can have ended the lease of h
@@ -98,16 +126,16 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 		} else {
 			// Without a session, each lease has its full length from its own start. So it lasts for
 			// ShortestLease even if it is never renewed.
-			expiry = max(expiry, p.LeaseStart(h)+p.ShortestLease)
+			expiry = max(expiry, start+p.timingOf(h.Client).ShortestLease)
 		}
 		// An interruption counts only if another hold began during it or soon after it. For example, c0
 		// is paused for longer than the ttl, but nobody takes the lock. c0 resumes and has time to
 		// renew its lease, or to find that it is gone. If c1 is granted the lock much later, while c0
 		// still believes that it is the holder, the pause is no excuse.
 		takesOver := func(o *index.Hold) bool {
-			return o.Began != h.Began && o.From > i.From && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
+			return o.Began != h.Began && o.From > max(i.From, start) && p.Running(i.To, o.From) <= limits.TakeoverWindow(p.Expiry)
 		}
-		if h.Acquire.From < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
+		if start < reach.To && reach.From <= h.Known && slices.ContainsFunc(p.HoldsOf(h.Lock), takesOver) {
 			first = min(first, expiry)
 		}
 	}
@@ -120,9 +148,10 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 // delay can close it only by making a request time out.
 func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	first := index.Never
+	start := p.LeaseStart(h)
 	for _, f := range p.Faults {
 		switch {
-		case !f.Hits(h.Client) || !f.Overlaps(h.Acquire.From, h.Known): // f does not affect h
+		case !f.Hits(h.Client) || !f.Overlaps(start, h.Known): // f does not affect h
 		case f.Impact() == faulttable.Cuts, f.Impact() == faulttable.Outage:
 			first = min(first, f.From)
 		case f.Impact() == faulttable.Delays && f.To-f.From > p.RequestTimeout:
@@ -144,7 +173,7 @@ func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
 	// Also count such a fault if it was active during the acquire, because it may have destroyed the
 	// lease before the client learned of the grant. The result may then be before the start of h.
 	for _, f := range t.Faults {
-		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.Acquire.To) {
+		if index.MayEndAnyLease(f.Fault) && f.Overlaps(h.Acquire.From, h.Acquire.To) {
 			first = min(first, f.From)
 		}
 	}
@@ -208,5 +237,31 @@ func (p *Pass) LostAt(h *index.Hold) (at time.Duration, lost bool) {
 func (p *Pass) SharedWithThread(h *index.Hold) bool {
 	return p.Contract.SharedByThreads && slices.ContainsFunc(p.HoldsOf(h.Lock), func(o *index.Hold) bool {
 		return o.Client == h.Client && o.Grant != h.Grant && o.Overlaps(h.From, h.Known)
+	})
+}
+
+// LeftBehind reports whether a fault that began by the given time may have left a lease of the lock
+// in the store. That can happen in two ways. The fault may hit a holder, which then does not
+// release the lock. Or it may hit an acquire, whose caller never learns that the lock was granted.
+func (p *Pass) LeftBehind(lock string, at time.Duration) bool {
+	// A grant shows that the faults before its acquire have left nothing that blocks the lock. That is
+	// not so for a semaphore, whose grant may use another permit.
+	since := time.Duration(0)
+	for _, h := range p.HoldsOf(lock) {
+		if h.From < at && p.Permits() == 1 {
+			since = h.Acquire.From
+		}
+	}
+	return slices.ContainsFunc(p.Faults, func(f Fault) bool {
+		unreleased := func(h *index.Hold) bool {
+			released := h.Grant.Release.Succeeded() || h.Grant.LastSuccess(history.OpRepeat, at) != nil
+			return f.Hits(h.Client) && h.Acquire.From <= p.WithRecovery(f).To && !released
+		}
+		inDoubt := func(k *index.Call) bool {
+			hit := f.Hits(k.Client) && f.Overlaps(k.From, k.To)
+			return hit && k.Op == history.OpAcquire && k.Lock == lock
+		}
+		recent := f.From <= at && since <= p.WithRecovery(f).To && (f.Effect != fault.Crash || since <= f.From)
+		return recent && (slices.ContainsFunc(p.HoldsOf(lock), unreleased) || slices.ContainsFunc(p.Calls, inDoubt))
 	})
 }

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// A Fault is a fault that a probe injected into one client or into the server, with the time in
+// A Fault is a fault that was injected into one client or into the server, with the time in
 // which it was active.
 type Fault struct {
 	// Span is the time in which the fault was active. A crash lasts until the client's new process
@@ -20,7 +21,7 @@ type Fault struct {
 	index.Span
 	fault.Fault
 	// Began and Ended are the positions of the events at which the fault began and ended. Ended is -1
-	// if the fault outlasted the history.
+	// if the fault outlasted the history. Both are -1 if only the history's header records the fault.
 	Began, Ended int
 }
 
@@ -54,9 +55,10 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		t.serverStalls = append(t.serverStalls, open)
 	case e.Op == history.OpStall && len(t.serverStalls) > 0:
 		t.serverStalls[len(t.serverStalls)-1].To = e.Time()
-	case e.Op == history.OpCrash, e.Op == history.OpStart:
+	case e.Op == history.OpCrash, e.Op == history.OpStart, e.Op == history.OpAcquire && begins && !t.IsProbe():
 		// These events have no Fault field set, so make up a fault for them. A crash begins with the
-		// client's OpCrash, and ends with its next OpStart.
+		// client's OpCrash, and ends with its next OpStart. A random run records no OpStart, so there
+		// the client's next acquire shows that it has restarted.
 		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
@@ -66,16 +68,43 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	}
 	switch {
 	case injected == nil:
+	case addsLatency(*injected) && 2*latencyOf(*injected) < limits.RequestHeadroom(t.RequestTimeout):
+		// Every request still gets its reply in time, however long the fault lasts. So it explains nothing.
 	case begins:
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default: // e ends a fault
 		for i, f := range t.Faults {
 			if f.Ended < 0 && f.Fault == *injected {
-				t.Faults[i].To = e.Time()
+				// A message that was sent just before the end of the fault is still delayed.
+				t.Faults[i].To = e.Time() + latencyOf(f.Fault)
 				t.Faults[i].Ended = event
 			}
 		}
 	}
+}
+
+// addsLatency reports whether f delays each message by at most f.Amount.
+func addsLatency(f fault.Fault) bool { return f.Effect == fault.Latency || f.Effect == fault.Jitter }
+
+// latencyOf returns the most latency that f adds to a message, or 0 if f is another kind of fault.
+func latencyOf(f fault.Fault) time.Duration {
+	if addsLatency(f) {
+		return time.Duration(f.Amount)
+	}
+	return 0
+}
+
+// addUnrecordedPauses adds the pauses that the header lists to t.Faults, unless the events record
+// pauses too. A history that a user has recorded may have them only in its header.
+func (t *Timeline) addUnrecordedPauses() {
+	if slices.ContainsFunc(t.Faults, func(f Fault) bool { return f.Impact() == faulttable.Pauses }) {
+		return
+	}
+	for _, i := range t.Paused {
+		pause := fault.Fault{Effect: fault.Pause, Target: i.Client}
+		t.Faults = append(t.Faults, Fault{Span: index.Span{From: i.From, To: i.To}, Fault: pause, Began: -1, Ended: -1})
+	}
+	slices.SortStableFunc(t.Faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
 }
 
 // FaultScope summarizes, for one client, the faults that had begun by the given time. It returns:
@@ -200,7 +229,7 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 			outages = append(outages, f.Span)
 		}
 	}
-	all := slices.Concat(addingUp(Union(gaps), p.Brief, p.TTL), addingUp(outages, 0, p.TTL))
+	all := slices.Concat(addingUp(Union(gaps), p.timingOf(client).Brief, p.TTL), addingUp(outages, 0, p.TTL))
 	p.interruptions[client] = all
 	return all
 }

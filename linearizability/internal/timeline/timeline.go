@@ -53,42 +53,61 @@ type Timeline struct {
 	// Holds has the holds of each lock, in the order of Index.Locks. For an application it has a
 	// single list, with the intervals in which the replicas worked.
 	Holds [][]*index.Hold
-	// Calls has the calls that the script of a probe made. It is empty for other histories.
+	// Calls has the calls that a script can make. It leaves out inspects and background renewals.
 	Calls []*index.Call
-	// Faults has the faults of a probe, and is empty for other histories. If the subject is a
-	// library, the crash of a client (OpCrash) is in this list. The crash of a replica is not,
-	// because the history records it as an exit (OpExit).
+	// Faults has the faults of the run. If the subject is a library, the crash of a client (OpCrash)
+	// is in this list. The crash of a replica is not, because the history records it as an exit
+	// (OpExit).
 	Faults []Fault
 
-	// requests has, for each client, the events that record its requests to the server. It is nil
-	// unless the history is that of a probe.
+	// requests has, for each client, the events that record its requests to the server. It is empty
+	// for a random run, which does not record them.
 	requests map[int][]*history.Event
 	// serverStalls are the times in which the server answered nobody, although no fault was active.
 	serverStalls []index.Span
 }
 
 // New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
-// is never nil: a history that is not that of a probe gets an empty Profile.
+// is never nil: a random run gets the profile that its events show.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
 	t.End = x.End
-	t.Profile = cmp.Or(p.Profile, new(history.Profile))
+	if !t.IsProbe() {
+		t.Profile = observedProfile(&p, x.Events)
+	}
 	t.Timing = limits.NewTiming(*t.Profile, p.TTL)
 	for _, l := range x.Locks {
 		t.Holds = append(t.Holds, l.Holds)
 	}
-	if t.IsProbe() {
-		t.readProbe()
-	}
+	t.readEvents()
+	t.addUnrecordedPauses()
 	if t.HasReplicas() {
 		t.readWork()
 	}
 	return t
 }
 
-// readProbe collects what only a probe records: the calls of its script, the requests and the
-// faults.
-func (t *Timeline) readProbe() {
+// observedProfile returns the profile of the lock in a random run. Nothing is measured before such a
+// run, so the profile has no times. It has what the header and the events show of the lock's nature.
+func observedProfile(p *history.Params, h history.Events) *history.Profile {
+	// An answer of 1ns means that a lease is valid, but does not know for how long.
+	showsDeadline := func(e history.Event) bool { return e.Op == history.OpExpire || e.Op == history.OpAsk && e.TTL > 1 }
+	m := history.Profile{Deadline: slices.ContainsFunc(h, showsDeadline)}
+	if given := p.Profile; given != nil {
+		m = history.Profile{Deadline: given.Deadline, OtherLacksDeadline: given.OtherLacksDeadline, LossSignal: given.LossSignal}
+	}
+	// An expiry can excuse a holder that has no deadline. If the lock can signal a loss, that excuse
+	// must not last, even if the lock does not declare its signal.
+	m.LossSignal = m.LossSignal || !m.Deadline && p.TTL > 0 && limits.SignalsLoss(h)
+	renews := slices.ContainsFunc(h, func(e history.Event) bool { return e.Background })
+	m.Renewed = renews || p.Contract.Lease == history.Renewed || p.Contract.Lease == history.Connection
+	// A lock that reports no renewals of its leases may be renewing a session instead.
+	m.Session = !renews
+	return &m
+}
+
+// readEvents collects the calls, the requests and the faults.
+func (t *Timeline) readEvents() {
 	t.Calls = slices.DeleteFunc(slices.Clone(t.Index.Calls), func(k *index.Call) bool { return k.Name() == "" })
 	t.requests = map[int][]*history.Event{}
 	for i := range t.Index.Events {
@@ -158,6 +177,15 @@ func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) in
 // IsProbe reports whether the history is that of a probe.
 func (t *Timeline) IsProbe() bool { return t.Kind.IsProbe() }
 
+// timingOf returns the time limits that follow from the client's own ttl, which may be shorter than
+// the ttl of the run.
+func (t *Timeline) timingOf(client int) limits.Timing {
+	if client < len(t.TTLs) {
+		return limits.NewTiming(*t.Profile, t.TTLs[client])
+	}
+	return t.Timing
+}
+
 // Permits returns how many exclusive holders a lock may have at once: 1, or more for a semaphore.
 func (t *Timeline) Permits() int { return max(1, t.Promises.Holders) }
 
@@ -192,7 +220,8 @@ type Rule struct {
 	Property string
 	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
 	Check func(*Pass)
-	// AnyRun means that the rule applies to random runs as well as to probes.
+	// AnyRun means that the rule applies to random runs as well as to probes. The other rules need what
+	// only a probe has: limits from measurements, a record of each request, or replicas.
 	AnyRun bool
 }
 

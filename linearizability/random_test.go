@@ -1,0 +1,168 @@
+package linearizability
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// randomHistory is like probeHistory, but returns the history of a random run.
+func randomHistory(text string) (history.Params, history.Events) {
+	p, h := probeHistory(text)
+	p.Kind = history.KindRandom
+	return p, h
+}
+
+// outcome sums up the verdict of a random run: the failed properties, and in parentheses those with a limitation.
+func outcome(v verdict.Verdict) string {
+	var all []string
+	for _, p := range v.Properties {
+		switch {
+		case p.Lacks != "":
+			all = append(all, "("+p.Name+")")
+		case p.Verdict == verdict.Violation && !p.Informational:
+			all = append(all, p.Name)
+		case p.Verdict == verdict.Unknown:
+			all = append(all, p.Name+"?")
+		}
+	}
+	return v.Malformed + strings.Join(all, " ")
+}
+
+const (
+	overlaps = verdict.MutualExclusion
+	excused  = "(" + verdict.MutualExclusion + ")"
+)
+
+func TestRandomRunHonorsTheContract(t *testing.T) {
+	for _, c := range []struct{ history, want string }{
+		{"fixed; acquire c0 0-1; acquire c1 2-899", overlaps},
+		{"fixed; acquire c0 0-1; acquire c1 2-900", excused},
+		{"fixed strict; acquire c0 0-1; acquire c1 2-900", overlaps},
+		{"fixed deadline; acquire c0 0-1; acquire c1 2-2000", overlaps},
+		{"fixed undeclared; acquire c0 0-1; acquire c1 2-2000", overlaps},
+		{"fixed; acquire c0 0-1; renew c0 500-501; acquire c1 2-1399", overlaps},
+		{"fixed; acquire c0 0-1; renew c0 500-501; acquire c1 2-1400", excused},
+		{"fixed; acquire c0 0-1; renew c0 500-501 Background; acquire c1 2-1400", overlaps},
+		{"fixed; acquire c0 0-1; ask c0 1000 TTL=1; acquire c1 2-950", overlaps},
+		{"renewed; acquire c0 0-1; acquire c1 2-2000", overlaps},
+		{"renewed; acquire c0 0-1; cut! c0 10-2000; acquire c1 2-1000", excused},
+		{"renewed; acquire c0 0-1; cut! c1 10-900; acquire c1 2-1000", overlaps},
+		{"renewed; acquire c0 0-1; cut! c0 10-300; acquire c1 2-1000", overlaps},
+		{"renewed; acquire c0 0-1; store-clock! c0 10-300; acquire c1 2-200", excused},
+		{"tied; acquire c0 0-1; cut! c0 10-2000; acquire c1 2-100", excused},
+		{"tied; acquire c0 0-1; pause! c0 10-2000; acquire c1 2-1500", overlaps},
+		{"permanent; acquire c0 0-1; cut! c0 10-2000; acquire c1 2-1500", overlaps},
+		// A fault is no excuse if the holder has renewed since, or got the lock only long afterwards.
+		{"renewed; acquire c0 0-1; cut! c0 10-600; renew c0 601-602 Background; acquire c1 2-1600", overlaps},
+		{"renewed; acquire c2 1-2100; release c2 2101-2102; acquire c0 0-5000; cut! c0 10-2000; acquire c1 2-6000", overlaps},
+		{"fixed; acquire c0 0-5000; cut! c0 10-2000; acquire c1 2-5001", overlaps},
+		{"fixed; acquire c0 0-5000; skew! c0 10-; acquire c1 2-5001", overlaps},
+		{"fixed; crash c0 1; acquire c0 2-1200; acquire c1 2-1201", overlaps},
+		{"tied; acquire c0 0-5000; cut! c0 10-2000; acquire c1 2-5001", overlaps},
+		// The excuse does not cover a loss signal that is late, whether or not the lock declares the signal.
+		{"renewed signal; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2000", excused},
+		{"renewed signal; End=2001; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000", excused + " loss-notice"},
+		{"renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001", excused + " loss-notice"},
+		{"renewed signal; acquire c0 0-1; pause! c0 10-3000; acquire c1 2-1000; lost c0 3500", excused},
+		// A permanent lease stays behind only if a fault has hit its holder.
+		{"permanent; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "(progress)"},
+		{"permanent strict; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "progress"},
+		{"permanent undeclared; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "progress"},
+		{"permanent; LivenessTTLs=4 End=9000; crash c2 2; acquire c0 3-4; release c0 5-6; acquire c1 7-", "progress"},
+		{"permanent; acquire c0 0-1; crash c0 5; acquire c1 2-1000", "lease-kept"},
+		// Tokens that are reported must rise, even if they are not promised.
+		{"fixed; acquire c0 0-1 Token=3; acquire c1 2-900 Token=2", excused + " token-order"},
+	} {
+		p, h := randomHistory(c.history)
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s\n\tgot %q, want %q", c.history, got, c.want)
+		}
+	}
+}
+
+func TestRandomRunReadsItsHeader(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name, history string
+		change        func(*history.Params)
+		want          string
+	}{
+		{"own ttl", "fixed; acquire c0 0-1; acquire c1 2-450", func(p *history.Params) { p.TTLs = []time.Duration{500 * ms} }, excused},
+		{"other's ttl", "fixed; acquire c1 0-1; acquire c0 2-450", func(p *history.Params) { p.TTLs = []time.Duration{500 * ms} }, overlaps},
+		{"no ttl", "fixed; acquire c0 0-1; acquire c1 2-2000", func(p *history.Params) { p.TTL = 0 }, overlaps},
+		{"no profile", "fixed; acquire c0 0-1; acquire c1 2-2000", func(p *history.Params) { p.Profile = nil }, excused},
+		{"an expiry shows a deadline", "fixed; acquire c0 0-1; acquire c1 2-2000; expire c0 2001",
+			func(p *history.Params) { p.Profile = nil }, overlaps},
+		{"an answer shows a deadline", "fixed; acquire c0 0-1; ask c0 2 TTL=900; acquire c1 2-2000",
+			func(p *history.Params) { p.Profile = nil }, overlaps},
+		{"paused", "renewed; acquire c0 0-1; acquire c1 2-1000",
+			func(p *history.Params) { p.Paused = []history.Interval{{From: 10 * ms, To: 2000 * ms}} }, excused},
+	} {
+		p, h := randomHistory(c.history)
+		c.change(&p)
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestLatencyExcusesByItsAmount(t *testing.T) {
+	for _, c := range []struct {
+		until   int
+		latency time.Duration
+		want    string
+	}{
+		{2000, 20 * time.Millisecond, overlaps},
+		{2000, 200 * time.Millisecond, excused},
+		{20, 2 * time.Second, excused},
+	} {
+		p, h := randomHistory(fmt.Sprintf("renewed; acquire c0 0-1; delay! c0 10-%d; acquire c1 2-1000", c.until))
+		for _, e := range h {
+			if e.Fault != nil {
+				*e.Fault = fault.Fault{Effect: fault.Latency, Amount: int64(c.latency)}
+			}
+		}
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%v until %d: got %q, want %q", c.latency, c.until, got, c.want)
+		}
+	}
+}
+
+func TestRandomRunAdvisesToDeclare(t *testing.T) {
+	for text, want := range map[string]string{
+		"undeclared; acquire c0 0-1; acquire c1 2-2000":                  `declare its lease "fixed"`,
+		"undeclared; acquire c0 0-1; cut! c0 10-2000; acquire c1 2-1000": `declare its lease "renewed"`,
+		"undeclared; acquire c0 0-1; acquire c1 2-3":                     "overlap at that instant",
+		"fixed; acquire c0 0-1; acquire c1 2-2000":                       "this lock lacks a deadline, and declares a fixed lease",
+	} {
+		p, h := randomHistory(text)
+		if got := Check(t.Context(), p, h).Properties[0].Detail; !strings.HasSuffix(got, want) {
+			t.Errorf("%s: got %q, want %q at its end", text, got, want)
+		}
+	}
+}
+
+// The same events get the same verdict on their overlaps, whether a probe or a random run recorded them.
+func TestRandomRunAgreesWithProbe(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		script := genProbe(t)
+		p, h := probeHistory(script)
+		// Leave out what only a measurement can tell.
+		p.Profile = &history.Profile{Deadline: p.Profile.Deadline, Renewed: p.Profile.Renewed, Session: true}
+		probe := Check(t.Context(), p, h).Properties[0]
+		p.Kind = history.KindRandom
+		random := Check(t.Context(), p, h).Properties[0]
+		fails := func(p verdict.Property) bool { return p.Verdict == verdict.Violation && !p.Informational }
+		if fails(probe) != fails(random) || probe.Informational != (random.Lacks != "") {
+			t.Fatalf("%s\nprobe: %+v\nrandom run: %+v", script, probe, random)
+		}
+	})
+}
