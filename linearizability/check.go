@@ -45,7 +45,7 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 			v.Malformed = err.Error()
 			property.Detail = "malformed history: " + err.Error()
 		case ctx.Err() != nil:
-		case def.Name == verdict.MutualExclusion, def.Name == verdict.Progress && t.IsProbe():
+		case def.Name == verdict.MutualExclusion, def.Name == verdict.TokenOrder, def.Name == verdict.Progress && t.IsProbe():
 			// This property is decided by the rules of the default invariants, which the call of
 			// "conclude" below applies. Until then, the result is only a placeholder.
 			property = verdict.Property{Verdict: verdict.NotApplicable}

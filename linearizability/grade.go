@@ -142,9 +142,12 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		// Add the cases that the rule has checked to the property's evidence.
 		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
-		// In the two cases below, this rule decides the result of its property. Set the result to OK
-		// for now. If the rule reported a symptom, the loop at the end of applyRules corrects it.
+		// In the cases below, this rule decides the result of its property. Set the result as if there were
+		// no symptom. If the rule reported one, the loop at the end of applyRules corrects it.
 		switch {
+		case strict.Result.Detail != "":
+			property.Verdict = strict.Result.Verdict
+			property.Detail = strict.Result.Detail
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
 			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")

@@ -1,6 +1,7 @@
 package linearizability
 
 import (
+	"cmp"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -8,12 +9,11 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
-	"github.com/lockproof/lockproof/linearizability/internal/promises"
-	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 func TestTokenOrderMatchesBruteForce(t *testing.T) {
+	unchecked := map[verdict.Status]verdict.Status{verdict.NotApplicable: verdict.OK} // there were no two tokens
 	rapid.Check(t, func(t *rapid.T) {
 		p, h := genHistory(t, rapid.IntRange(2, 60).Draw(t, "events"))
 		p.Promises.Tokens = true
@@ -32,7 +32,10 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				}
 				readers := a.Mode == history.Shared && b.Mode == history.Shared
 				repeated, falls := a.Token == b.Token && !readers, a.Acquire.To < b.Sent && b.Token < a.Token
-				bad = bad || repeated || falls
+				first, second := a.Holds[0], b.Holds[0]
+				relied := !first.ExpiredWhenGranted() && !second.ExpiredWhenGranted() && p.Promises.Holders <= 1
+				heldBefore := relied && !readers && first.To <= second.From && first.From < second.To
+				bad = bad || repeated || falls || heldBefore && b.Token < a.Token
 			}
 		}
 		want := verdict.OK
@@ -42,7 +45,8 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 		case !known && len(x.Grants) > 0:
 			want = verdict.Unknown
 		}
-		if got := promises.Check(timeline.New(x, p).Strictly(t.Context()), verdict.TokenOrder); got.Verdict != want {
+		v := Check(t.Context(), p, h)
+		if got, _ := v.Property(verdict.TokenOrder); cmp.Or(unchecked[got.Verdict], got.Verdict) != want {
 			t.Fatalf("%v (%s), all pairs: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
 		}
 	})

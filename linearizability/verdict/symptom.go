@@ -43,8 +43,8 @@ type Symptom struct {
 	At time.Duration `json:"at_ns"`
 	// Size is the duration of the overlap, or 0 if the symptom is not an overlap.
 	Size time.Duration `json:"size_ns,omitempty"`
-	// Count is set only for a symptom of mutual exclusion. It is the number of grants in the whole
-	// history that violate that property.
+	// Count is set only for a symptom of mutual exclusion or of the order of tokens. It is the number of
+	// grants in the whole history that violate that property.
 	Count int `json:"count,omitempty"`
 	// Events has the indexes in the history of the events that show the symptom, in ascending
 	// order.

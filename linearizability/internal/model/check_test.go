@@ -34,7 +34,7 @@ func conflictOf(t *testing.T, m model.Model, holds []*model.Hold) (ids []int) {
 // Porcupine gets a long history in parts. A conflict must be found wherever these begin and end.
 func TestConflictIsFoundAnywhereInALongHistory(t *testing.T) {
 	const n = 1100
-	for _, m := range []model.Model{model.Lock{Permits: 1, Tokens: true}, model.Lease{Tokens: true}} {
+	for _, m := range []model.Model{model.Lock{Permits: 1}, model.Lease{Tokens: true}} {
 		if ids := conflictOf(t, m, turns(n)); ids != nil {
 			t.Fatalf("%T: holds that take turns have the conflict %v", m, ids)
 		}
@@ -42,7 +42,11 @@ func TestConflictIsFoundAnywhereInALongHistory(t *testing.T) {
 			overlap, token := turns(n), turns(n)
 			overlap[i-1].End = model.At(overlap[i].Acquire.To + 1)
 			token[i].Token = token[i-1].Token
-			for name, holds := range map[string][]*model.Hold{"an overlap": overlap, "a repeated token": token} {
+			conflicts := map[string][]*model.Hold{"an overlap": overlap}
+			if _, hasTokens := m.(model.Lease); hasTokens {
+				conflicts["a repeated token"] = token
+			}
+			for name, holds := range conflicts {
 				if got, want := conflictOf(t, m, holds), []int{i, i - 1}; !slices.Equal(got, want) {
 					t.Errorf("%T: with %s the conflict is %v, want %v", m, name, got, want)
 				}

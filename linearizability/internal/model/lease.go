@@ -18,7 +18,7 @@ import (
 //     interval in which it must end is over.
 //   - An indeterminate acquire takes effect only at a report that names its client.
 type Lease struct {
-	// Tokens requires the fencing tokens to rise in the order of the holds, as Lock.Tokens does.
+	// Tokens requires the fencing tokens to rise in the order of the holds; see tokenState.after.
 	Tokens bool
 }
 

@@ -15,21 +15,17 @@ type Lock struct {
 	// ThreadsShare lets all holds of one client share a permit. It is for locks that belong to a
 	// client and do not exclude that client's threads from each other.
 	ThreadsShare bool
-	// Tokens requires the fencing token of each hold to be greater than the tokens of the earlier
-	// holds that it excludes. See tokenState.after for the exact rule.
-	Tokens bool
 }
 
 // lockState is the state of the Lock model between two steps. Porcupine returns to earlier states
 // when it backtracks, so a step must copy the slice of holders instead of modifying it.
 type lockState struct {
 	holders []*Hold // sorted by ID
-	tokens  tokenState
 }
 
 // step returns the state after op, and whether op is allowed in the state s. A hold may end only
-// after it was acquired. An acquire is allowed if its token is in order, and if the lock has enough
-// permits for all holders, including the new one.
+// after it was acquired. An acquire is allowed if the lock has enough permits for all holders,
+// including the new one.
 func (m Lock) step(s lockState, op step) (next lockState, legal bool) {
 	i, held := slices.BinarySearchFunc(s.holders, op.ID, func(h *Hold, id int) int { return h.ID - id })
 	if op.verb == ends {
@@ -37,11 +33,7 @@ func (m Lock) step(s lockState, op step) (next lockState, legal bool) {
 		return s, held
 	}
 	s.holders = slices.Insert(slices.Clone(s.holders), i, op.Hold)
-	legal = true
-	if m.Tokens && op.Token != 0 {
-		s.tokens, legal = s.tokens.after(op.Hold)
-	}
-	return s, legal && m.permitsTaken(s.holders) <= m.Permits
+	return s, m.permitsTaken(s.holders) <= m.Permits
 }
 
 // permitsTaken returns how many permits the holders need together.
@@ -79,7 +71,7 @@ func (m Lock) encode(holds []*Hold) (porcupine.Model, []porcupine.Operation) {
 		},
 		// Equal need not compare the holders. Porcupine compares two states only if the same
 		// operations, in any order, have led to both. Such states have the same holders.
-		Equal:         func(a, b any) bool { return a.(lockState).tokens == b.(lockState).tokens },
+		Equal:         func(_, _ any) bool { return true },
 		DescribeState: func(state any) string { return describeHolders(state.(lockState).holders) },
 	}, ops
 }

@@ -1,6 +1,6 @@
 package model
 
-// tokenState is what the models Lock and Lease remember about the fencing tokens that a lock has
+// tokenState is what the model Lease remembers about the fencing tokens that a lock has
 // issued. The zero value means that the lock has issued no token.
 type tokenState struct {
 	greatest uint64 // the greatest token of any hold

@@ -11,7 +11,8 @@ type Definition struct {
 	Name string
 	// Class says whether the property is about safety, liveness, or what a lock tells its clients.
 	Class verdict.Class
-	// check checks the property. It is nil for mutual exclusion, which package safety checks.
+	// check checks the property. It is nil for mutual exclusion and the order of tokens, which package
+	// safety checks.
 	check func(*checker, *history.Params) verdict.Property
 	// Promise names the promises that enable the property, in Markdown. It is empty if the property
 	// applies to every lock.
@@ -32,7 +33,7 @@ var Properties = []Definition{
 		"A resource that compares fencing tokens accepts no stale access and loses no update."},
 	{verdict.ProtectedEffectUnfenced, verdict.Safety, (*checker).unfencedEffect, "",
 		"A resource that ignores tokens accepts no stale access and loses no update."},
-	{verdict.TokenOrder, verdict.Safety, (*checker).tokenOrder, "`tokens`",
+	{verdict.TokenOrder, verdict.Safety, nil, "`tokens`",
 		"A later hold has a greater token."},
 	{verdict.DataKept, verdict.Safety, (*checker).dataKept, "",
 		"A holder reads the data that earlier holders stored with the lock."},

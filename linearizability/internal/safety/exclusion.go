@@ -1,7 +1,7 @@
 package safety
 
-// This file has rule 1, mutual exclusion. It checks that holds do not overlap, that fencing tokens
-// rise, and that a former holder does not act as if it still had the lock.
+// This file has rule 1, mutual exclusion. It checks that holds do not overlap, and that a former
+// holder does not act as if it still had the lock. The part about fencing tokens is in tokens.go.
 //
 // Some overlaps are beyond the control of a lock. For example, c0 is paused, its lease expires, and
 // c1 takes the lock. Unless the lock has told c0 when its lease ends, c0 still considers itself the
@@ -344,76 +344,6 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over",
 		stale.Client, workTime(stale.To-successor.From), successor.Client)
 	return s
-}
-
-// tokensRise checks that fencing tokens rise in the order of the holds. It does not apply to a
-// semaphore, whose holds have no order, or to an application, whose tokens are not visible.
-func tokensRise(p *timeline.Pass) {
-	// Tokens are checked even if the lock does not promise them. An adapter that reports tokens at all
-	// is taken to claim that they can be used for fencing.
-	if p.Permits() > 1 || p.HasReplicas() {
-		return
-	}
-	for lock, holds := range p.Holds {
-		l := p.Index.Locks[lock]
-		before := len(p.Symptoms)
-		holds = slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return h.Token == 0 || h.ExpiredWhenGranted() })
-		for i, h := range holds {
-			// A reentry may take a new lease, but reports no token for it. So h.Token is known to be right
-			// only for the part of the hold before such a reentry.
-			holds[i] = splitAtReentry(p, h)[0]
-		}
-
-		// Changing the lock's record from outside may reset the tokens. So each epoch, which is the
-		// time between two such changes, is checked on its own.
-		for epoch := range len(l.Tampered) + 1 {
-			inEpoch := slices.DeleteFunc(slices.Clone(holds), func(h *index.Hold) bool { return !l.InEpoch(h.Grant, epoch) })
-			checkTokens(p, inEpoch, "")
-		}
-
-		// If the tokens rise within every epoch, also compare them across epochs. A failure
-		// there is only a limitation, because it takes a server fault to reset the tokens.
-		if len(l.Tampered) > 0 && len(p.Symptoms) == before {
-			checkTokens(p, holds, "tokens that survive a server fault")
-		}
-	}
-}
-
-// checkTokens reports a symptom if the tokens of the holds do not rise. If the argument "lacks" is
-// empty, the symptom is a violation. Otherwise the symptom is a limitation, and "lacks" names what
-// the lock would need to avoid it.
-func checkTokens(p *timeline.Pass, holds []*index.Hold, lacks string) {
-	m := ExcusingModel(p)
-	m.Tokens = true
-	end := ExcusedEnd(p)
-	found := conflict(p, m, holds, end)
-	// Holds that conflict even without their tokens are left to MutualExclusion.
-	if found == nil || conflict(p, ExcusingModel(p), found, end) != nil {
-		return
-	}
-	first, second := found[0], found[len(found)-1]
-	s := verdict.Symptom{
-		Kind: verdict.TokenOrder, Note: "its token is not greater",
-		Lock: second.Lock, Client: second.Client, At: second.From,
-	}
-	if lacks != "" {
-		s.Grade = verdict.GradeLimitation
-		s.Lacks = lacks
-	}
-	if first.To > second.From {
-		// The holds overlap, so the first holder is stale. A resource that checks fencing tokens
-		// rejects a stale holder only if that holder has a lower token than its successor. Here the
-		// token is not lower, so the resource would accept the stale holder.
-		s.Kind = verdict.StaleToken
-		s.Note = "the stale holder's token is not lower"
-		p.Report(s, []int{first.Began, second.Began},
-			"was granted token %d while c%d had token %d, so the holder whose lease has ended is not fenced off",
-			second.Token, first.Client, first.Token)
-		return
-	}
-	p.Report(s, []int{first.Began, second.Began},
-		"was granted %s with token %d at %s (grant %d), after c%d had held it with token %d (grant %d)",
-		second.Lock, second.Token, index.Text(second.From), second.Grant.ID, first.Client, first.Token, first.Grant.ID)
 }
 
 // noStaleRenewal checks that a renewal fails if another client has taken the lock over before the

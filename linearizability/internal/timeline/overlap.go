@@ -24,17 +24,7 @@ import (
 func ForModel(holds []*index.Hold, end func(*index.Hold) time.Duration) []*model.Hold {
 	all := make([]*model.Hold, len(holds))
 	for i, h := range holds {
-		// Besides overlaps, package model can check that each grant has a greater fencing token than
-		// the one before. But if c0 acquires a lock that it still has, it may get the same lease back,
-		// with the same token. A hold does not show whether that happened. So favor the lock, and mark
-		// every hold as Reacquired, which lets a client repeat its own token.
-		m := &model.Hold{
-			ID:         i,
-			Client:     h.Client,
-			Shared:     h.Mode == history.Shared,
-			Token:      h.Token,
-			Reacquired: true,
-		}
+		m := &model.Hold{ID: i, Client: h.Client, Shared: h.Mode == history.Shared, Token: h.Token}
 		// Package model accepts a range of possible times for the start of a hold, and another for
 		// its end. Give it only the latest start and the earliest end. That favors the lock,
 		// because a shorter hold can only have fewer conflicts.

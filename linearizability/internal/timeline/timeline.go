@@ -251,6 +251,9 @@ type Pass struct {
 	Tally index.Tally
 	// Symptoms has what the rule has reported.
 	Symptoms []verdict.Symptom
+	// Result may be set by the only rule of a property. It has the status and the detail that the
+	// property gets if the rule reports no symptom.
+	Result verdict.Property
 
 	// interruptions caches the results of interruptionsOf, by client.
 	interruptions map[int][]interruption
