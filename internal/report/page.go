@@ -83,7 +83,7 @@ func tone(label any) string {
 	return map[string]string{
 		"ok": "ok", "violation": "violation", "unknown": "unknown", "undecided": "unknown", "unconfirmed": "unknown", "warning": "unknown",
 		"limitation": "noted", "accepted": "na", "not reached": "na", "no takeover": "na",
-		"not checked": "na", "not promised": "na", "informational": "na",
+		"not checked": "na", "informational": "na",
 	}[fmt.Sprint(label)]
 }
 

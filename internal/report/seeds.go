@@ -168,15 +168,14 @@ func propertyLabel(p verdict.Property) string {
 		return "informational"
 	case p.Verdict != verdict.NotApplicable:
 		return p.Verdict.String()
-	case p.Promised():
-		return "not checked"
 	}
-	return "not promised"
+	return "not checked"
 }
 
 // addProperties adds the properties as checks, as a brief table of their names by class and result, and as a detailed
-// table for each class.
+// table for each class. It leaves out the properties that the lock does not promise.
 func (v *view) addProperties(properties []verdict.Property) {
+	properties = slices.DeleteFunc(slices.Clone(properties), func(p verdict.Property) bool { return !p.Promised() })
 	brief := table{brief: true}
 	for i, p := range properties {
 		class, label, status := string(p.Class), propertyLabel(p), p.Verdict
@@ -187,10 +186,7 @@ func (v *view) addProperties(properties []verdict.Property) {
 		if i == 0 || p.Class != properties[i-1].Class {
 			v.Tables = append(v.Tables, table{Title: strings.TrimSpace(class + " properties"), detail: true})
 		}
-		detail := p.Detail
-		if p.Promised() {
-			detail += " (" + p.Counts() + ")"
-		}
+		detail := p.Detail + " (" + p.Counts() + ")"
 		v.Tables[len(v.Tables)-1].add(p.Name, label, detail)
 		switch row := slices.IndexFunc(brief.Rows, func(r []string) bool { return r[0] == class && r[1] == label }); {
 		case isLimitation(p):

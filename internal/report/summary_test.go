@@ -2,6 +2,7 @@ package report
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -46,13 +47,19 @@ func TestSummaryFitsOnScreen(t *testing.T) {
 	}
 }
 
-func TestSummaryListsUnpromisedOnce(t *testing.T) {
+func TestReportsOmitWhatIsNotPromised(t *testing.T) {
 	p := history.Params{TTL: 10 * time.Second}
 	r := &executor.Result{Scenario: testScenario(nil), Params: p, Verdict: linearizability.Check(context.Background(), p, nil)}
-	got := strings.Join(strings.Fields(summarized(t, Section{Result: r})), " ")
-	_, after, found := strings.Cut(got, "not promised ")
-	if !found || !strings.Contains(after, verdict.TokenOrder) || strings.Count(got, verdict.TokenOrder) != 1 {
-		t.Error(got)
+	section := Section{Result: r}
+	var junit, page strings.Builder
+	if err := errors.Join(JUnit(&junit, nil, section), HTML(&page, section)); err != nil {
+		t.Fatal(err)
+	}
+	verbose := terminalText(t, TerminalOptions{Verbose: true}, section)
+	for _, got := range []string{summarized(t, section), verbose, junit.String(), page.String()} {
+		if strings.Contains(got, verdict.TokenOrder) || !strings.Contains(got, verdict.MutualExclusion) {
+			t.Error(got)
+		}
 	}
 }
 
