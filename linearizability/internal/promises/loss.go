@@ -196,9 +196,13 @@ func (x *checker) endIsFinal(p *history.Params) verdict.Property {
 		}
 		for i, h := range g.Holds[1:] {
 			ended := g.Holds[i]
+			how := "by its own clock"
+			if ended.EndOp == history.OpLost {
+				how = "with a loss signal"
+			}
 			x.violate(h.Lock, h.From, h.From-ended.To, []int{g.Acquire.Ended, ended.Ended, h.Began},
-				"c%d's lease of %s (grant %d) ended at %s by its own clock, but became valid again at %s",
-				h.Client, h.Lock, g.ID, index.Text(ended.To), index.Text(h.From))
+				"c%d's lease of %s (grant %d) ended at %s %s, but became valid again at %s",
+				h.Client, h.Lock, g.ID, index.Text(ended.To), how, index.Text(h.From))
 		}
 	}
 	return x.result(first, "no lease became valid again after its end")
