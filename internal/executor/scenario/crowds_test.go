@@ -3,11 +3,14 @@ package scenario_test
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -54,4 +57,14 @@ func TestCrowdsOnlyWhereWanted(t *testing.T) {
 			t.Errorf("%s, seed %d: %d clients, %d locks, backlog %s", s.Subject, s.Seed, s.Clients, s.Locks, s.Backlog())
 		}
 	}
+}
+
+func TestFleetWithShortOutageIsValid(t *testing.T) {
+	tested := reference.Subject()
+	tested.Promises = func(s subject.Settings) history.Promises {
+		p := reference.Subject().Promises(s)
+		p.MaxOutage = 10 * time.Millisecond // less than the store needs to serve a fleet
+		return p
+	}
+	drawDefaultSeeds(t, tested, func(*scenario.Scenario) {})
 }

@@ -65,18 +65,19 @@ func nearly(r faultplan.Chooser, stream string, d time.Duration) time.Duration {
 // drawHeldMessages returns the plan for a fleet, which is a run in which many clients each hold a
 // lock of their own. Every four ttls, the network holds back the messages of all clients, and later
 // delivers them together. Every holder must keep its lease. The plan is nil if s.Kinds does not
-// include fault.Hold.
+// include fault.Hold, or if the store is so busy that it leaves no time for an outage.
 func (s Scenario) drawHeldMessages(p history.Promises) (plan fault.Plan) {
-	if !slices.Contains(s.Kinds, fault.Hold) {
+	// When the fault ends, the store gets a request from every client at once, and needs s.Backlog() to
+	// serve them all. For the client that is served last, the outage thus lasts for the length of the
+	// fault plus s.Backlog(). Keep that sum within 90% of p.MaxOutage.
+	longest := p.MaxOutage*9/10 - s.Backlog()
+	if !slices.Contains(s.Kinds, fault.Hold) || longest < time.Millisecond {
 		return nil
 	}
 	r := sim.NewRandom(s.Seed)
 	gap := 4 * s.TTL.D()
 	for at := gap / 2; at+p.MaxOutage <= s.Duration.D(); at += gap {
-		// When the fault ends, the store gets a request from every client at once, and needs
-		// s.Backlog() to serve them all. For the client that is served last, the outage thus lasts for
-		// the length of the fault plus s.Backlog(). Keep that sum within 90% of p.MaxOutage.
-		length := nearly(r, "stalls", p.MaxOutage*9/10-s.Backlog())
+		length := nearly(r, "stalls", longest)
 		for client := range s.Clients {
 			plan = append(plan, fault.Fault{
 				Effect:   fault.Hold,
