@@ -653,3 +653,14 @@ func TestProbeSymptomsOfTiming(t *testing.T) {
 		}
 	}
 }
+
+// The rule needs no measurement, so a random run tests that declaration too.
+func TestPermanentLeaseMustNotExpireInRandomRun(t *testing.T) {
+	for kind, violates := range map[history.LeaseKind]bool{history.Permanent: true, "": false} {
+		p, h := historytest.Parse("TTL=100; acquire c0 0-1; crash c0 2; acquire c1 3-3000")
+		p.Contract.Lease = kind
+		if v := Check(t.Context(), p, h); (v.Verdict == verdict.Violation) != violates {
+			t.Errorf("declared %q: the verdict is %s", kind, v.Verdict)
+		}
+	}
+}
