@@ -135,9 +135,6 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 			if s.Violates() {
 				s.Declare = missingDeclaration(ctx, t, rule, s)
 			}
-			if t.Strict { // the user has asked for warnings and limitations to fail the run
-				s.Grade = verdict.GradeViolation
-			}
 			v.Symptoms = append(v.Symptoms, s)
 		}
 		// Add the cases that the rule has checked to the property's evidence.
@@ -172,6 +169,27 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		show(find(v, s.Property), s, t)
 	}
+	if t.Strict {
+		regradeAsViolations(v, t)
+	}
+}
+
+// regradeAsViolations makes every warning and limitation of v a violation, as history.Params.Strict asks. It
+// must come after all else, so that a symptom with an excuse never takes the place of one without.
+func regradeAsViolations(v *verdict.Verdict, t *timeline.Timeline) {
+	var decided, undecided []verdict.Symptom
+	for _, s := range v.Symptoms {
+		s.Grade = verdict.GradeViolation
+		if s.Undecided {
+			undecided = append(undecided, s)
+			continue
+		}
+		decided = append(decided, s)
+		if p := find(v, s.Property); p.Verdict != verdict.Violation || p.Informational {
+			show(p, s, t)
+		}
+	}
+	v.Symptoms = append(decided, undecided...)
 }
 
 // withinPermits returns a phrase which says that mutual exclusion held. The argument "permits" is
