@@ -159,14 +159,16 @@ func TestProbeFindings(t *testing.T) {
 	if out := child(t, "probes", only); !strings.Contains(out, "locktest: Baseline: ") {
 		t.Errorf("with a missing baseline:\n%s", out)
 	}
-	accept := func(ids ...string) {
-		if err := os.WriteFile(baseline, []byte(strings.Join(ids, "\n")), 0o644); err != nil {
+	accept := func(id string) {
+		if err := os.WriteFile(baseline, []byte(id), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+	accept("")
+	if _, advice, _ := strings.Cut(child(t, "probes", only), "to accept"); !strings.Contains(advice, id[1]) {
+		t.Errorf("with an empty baseline, the advice is %q", advice)
+	}
 	accept(id[1])
-	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
-	accept(append(regexp.MustCompile(`(?m)^ +\S+/\S+$`).FindAllString(advice, -1), id[1])...)
 	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "(accepted)") {
 		t.Errorf("with a baseline:\n%s", out)
 	}

@@ -83,7 +83,7 @@ func Budget(d time.Duration) Option {
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
 
 // Baseline accepts the findings of probes whose IDs the file lists, one per line, so that only
-// new ones fail the test. An ID accepts one bug with one symptom. The baseline does not affect the
+// new ones fail the test. An ID accepts one finding in all its probes. The baseline does not affect the
 // subtests with random faults.
 func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
 

@@ -78,12 +78,10 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 		text += "\n"
 	}
 	for _, f := range s.Findings {
-		for _, id := range f.IDs() {
-			if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, id) {
-				added = append(added, id)
-				known = append(known, id)
-				text += id + "  # " + humanize.Line(f.Title) + "\n"
-			}
+		if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, f.ID) {
+			added = append(added, f.ID)
+			known = append(known, f.ID)
+			text += f.ID + "  # " + humanize.Line(f.Title) + "\n"
 		}
 	}
 	if err := statefile.Replace(path, []byte(text), perm); err != nil {
@@ -104,7 +102,7 @@ func (s *Summary) NoteStale(c Config) {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
 		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
-		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
+		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.ID == id })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {

@@ -20,6 +20,6 @@
 //   - A baseline is a file with the IDs of known findings, which do not fail a run.
 //
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
-// and how often, queue.go and window.go how many run side by side, and shrink.go and findings.go
-// what is reported.
+// and how often, queue.go and window.go how many run side by side, failure.go when a symptom counts,
+// and shrink.go and findings.go what is reported.
 package explore

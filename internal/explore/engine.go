@@ -29,8 +29,8 @@ type Config struct {
 	// IDs of its findings end in ":swapped", so that a known bug of one subject does not hide the
 	// same bug in the other.
 	Swapped bool
-	// Exhaustive runs and confirms everything that a baseline needs. Otherwise a probe is skipped if
-	// it contains a script that is already known to give two holders. Accepted implies Exhaustive.
+	// Exhaustive runs every probe to its end, as a baseline needs. Otherwise a probe is skipped if it
+	// contains a script that is already known to give two holders. Accepted implies Exhaustive.
 	Exhaustive bool
 	// Budget is how long the run may take. Any time that the default probes leave is spent on longer
 	// scripts and more continuations. The default probes all run, even if they take longer.
@@ -90,6 +90,10 @@ type engine struct {
 
 // A tally is what the probes have shown so far.
 type tally struct {
+	// ended counts the runs that have ended. It serves as a clock; see run.began.
+	ended int
+	// samples are the runs that were played outside the plan, and have not been adopted.
+	samples []run
 	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure
 	// groups are the findings.
@@ -148,7 +152,11 @@ func (e *engine) addRun(x *entry, r run) {
 	e.outdated = e.outdated || len(x.failures) > 0
 }
 
-func (e *engine) Adopt(r *executor.Result) { e.addRun(e.add(*r.Scenario.Probe), run{Result: r}) }
+// newRun counts r as ended, and returns it as a run. began is the value of e.ended when r began.
+func (e *engine) newRun(r *executor.Result, began int) run {
+	e.ended++
+	return run{Result: r, began: began, ended: e.ended, overloaded: e.queue.window.overloaded()}
+}
 
 func (e *engine) Forget(p workload.Planned) {
 	x := p.(*entry)
@@ -168,7 +176,6 @@ func (e *engine) Reset() {
 // scenarioOf returns the scenario in which p is played with the present profile.
 func (e *engine) scenarioOf(p script.Probe) scenario.Scenario {
 	p.Profile = e.Profile
-	p.Strict = e.Strict
 	s := e.scenario
 	s.Probe = &p
 	return s
@@ -232,39 +239,4 @@ func (e *engine) newJob(a workload.Assignment, done func(*executor.Result, error
 			return done(r, err)
 		},
 	}
-}
-
-func (e *engine) PlayNow(ctx context.Context, a workload.Assignment) (*executor.Result, error) {
-	s := e.scenario
-	s.Probe = new(a.Probe)
-	r := e.playFunc(s, a)(ctx)
-	return r.result, r.err
-}
-
-func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {
-	results := make([]*executor.Result, len(probes))
-	left := len(probes)
-	// The caller may go on after an error. The jobs that are still queued then complete during its
-	// later calls, which their errors must not end.
-	abandoned := false
-	for i, p := range probes {
-		a := workload.Assignment{Probe: p, Placement: e.Placement, Retries: 2 * retry, Samples: len(probes)}
-		j := e.newJob(a, func(r *executor.Result, err error) error {
-			results[i] = r
-			left--
-			if abandoned {
-				return nil
-			}
-			return err
-		})
-		j.order = []int{-1, i} // ahead of every part of the queue
-		e.queue.push(j)
-	}
-	for left > 0 {
-		if err := e.queue.step(ctx); err != nil {
-			abandoned = true
-			return nil, err
-		}
-	}
-	return results, nil
 }

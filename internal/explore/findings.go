@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/symptomtext"
@@ -20,53 +21,72 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// regroup shrinks the failures so far. It returns a group for each finding, the gravest first.
-// decisive are the failures that name a finding or an ID, and so must be confirmed.
-func (e *engine) regroup() (groups []*group, decisive []*failure) {
-	for _, f := range filter(e.failures, (*failure).stands) {
+// regroup shrinks the failures so far. It returns a group for each finding, the gravest first. naming
+// are the simplest failures of those groups and of their side effects, which are the ones to repeat.
+func (e *engine) regroup() (groups []*group, naming []*failure) {
+	for _, f := range e.failures {
 		groups = append(groups, &group{failure: f, members: []*failure{f}})
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(a.entry.size, b.entry.size) })
-	// Give an ID to each group that remains by dropsTo, unless only probes that the user did not
-	// select have shown it.
-	identified := filter(shrink(groups, (*failure).dropsTo), func(g *group) bool {
-		return slices.ContainsFunc(g.members, func(f *failure) bool { return !f.entry.optional || e.announced[f] != "" })
+	// Leave out the warnings and limitations of probes that the user did not select.
+	groups = filter(shrink(groups, (*failure).dropsTo), func(g *group) bool {
+		return slices.ContainsFunc(g.members, func(f *failure) bool { return f.entry.Selected() })
 	})
-	for _, g := range identified {
-		g.ids = []string{e.id(g.failure)}
+	for _, g := range groups {
+		g.id = e.id(g.failure)
 		if e.Swapped {
-			g.ids[0] += swappedSuffix
+			g.id += swappedSuffix
 		}
-		g.accepted = g.symptom.Violates() && slices.Contains(e.Accepted, g.ids[0])
+		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, g.id)
 	}
-	// Merge those groups into findings. The rare ones go last, so that a finding is named after a
-	// failure that can be reproduced.
-	slices.SortStableFunc(identified, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })
-	groups = shrink(identified, (*failure).simplifiesTo)
-	for _, g := range identified {
-		if e.exhaustive() || slices.Contains(groups, g) { // a baseline gets every ID
-			decisive = append(decisive, g.failure)
-		}
+	// The rare groups go last, so that a finding is named after a failure that can be reproduced.
+	slices.SortStableFunc(groups, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })
+	groups = shrink(groups, (*failure).simplifiesTo)
+	for _, g := range groups {
+		naming = append(naming, g.failure)
 	}
-	groups = attachSideEffects(groups)
-	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(a.gravity(), b.gravity()) })
-	return groups, decisive
+	confirm(groups)
+	// Leave out the unconfirmed warnings. An unconfirmed violation stays, and keeps the verdict from being OK.
+	groups = filter(attachSideEffects(groups), func(g *group) bool {
+		return g.confirmed || e.Strict || g.symptom.Grade != verdict.GradeWarning
+	})
+	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(e.gravity(a), e.gravity(b)) })
+	return groups, naming
 }
 
-// gravity returns the key by which findings are sorted. They are sorted by grade. Within a grade,
-// new findings come before accepted ones, bugs before missing declarations, and overlaps before
-// other symptoms.
-func (g *group) gravity() []int {
-	return []int{int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
+// confirm sets the field confirmed of the groups. If no single group confirms a symptom, the sightings of all
+// new groups with that symptom add up. An accepted group needs no confirmation, because it is known to be real.
+func confirm(groups []*group) {
+	for _, g := range groups {
+		g.confirmed = g.accepted || confirmed(g.members...)
+	}
+	doubtful := filter(groups, func(g *group) bool { return !g.confirmed })
+	for _, g := range doubtful {
+		var alike []*failure
+		for _, other := range doubtful {
+			if sameSymptom(g.symptom, other.symptom) {
+				alike = append(alike, other.members...)
+			}
+		}
+		g.confirmed = confirmed(alike...)
+	}
+}
+
+// gravity returns the key by which findings are sorted. The findings that fail the run come first, and the
+// others follow by grade. Within a grade, unconfirmed findings come before accepted ones, bugs before missing
+// declarations, and overlaps before other symptoms.
+func (e *engine) gravity(g *group) []int {
+	fails := e.grave(g.symptom) && g.confirmed && !g.accepted
+	return []int{rank(!fails), int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
 }
 
 // attachSideEffects merges each bug into a graver bug that it accompanies, such as a failed call
-// that comes only together with two holders. The merged bug keeps its own IDs.
+// that comes only together with two holders. An unconfirmed bug stays apart, so that a baseline which accepts
+// the graver bug does not hide the doubt.
 func attachSideEffects(groups []*group) []*group {
-	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && mayBeSideEffect(g.symptom) }) {
+	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && g.confirmed && mayBeSideEffect(g.symptom) }) {
 		i := slices.IndexFunc(groups, func(graver *group) bool {
-			other := graver != g && graver.isBug()
-			return other && graver.accepted == g.accepted && g.accompanies(graver)
+			return graver != g && graver.isBug() && graver.confirmed && g.accompanies(graver)
 		})
 		if i >= 0 {
 			groups[i].absorb(g)
@@ -85,12 +105,16 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 // accompanies reports whether g never shows without graver. If both have shrunk to the same probe,
 // only that probe is considered.
 func (g *group) accompanies(graver *group) bool {
-	// A failure is alone if its probe neither has an earlier failure in graver, nor contains a
-	// script that graver has shown to be broken.
+	// A failure is alone unless its run also showed an earlier failure in graver, or its probe contains
+	// a script that graver has shown to give two holders. Such a script explains a lost lease, for
+	// example, but not a call that hangs.
 	alone := func(f *failure) bool {
 		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
-		beside := slices.ContainsFunc(earlier, func(m *failure) bool { return slices.Contains(graver.members, m) })
-		return !beside && !graver.spoils(f.entry)
+		sameRun := func(s sighting) bool { return s.Result == f.run() }
+		beside := slices.ContainsFunc(earlier, func(m *failure) bool {
+			return slices.Contains(graver.members, m) && slices.ContainsFunc(m.sightings, sameRun)
+		})
+		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
 	if g.entry == graver.entry {
 		return !alone(g.failure)
@@ -98,13 +122,17 @@ func (g *group) accompanies(graver *group) bool {
 	return !slices.ContainsFunc(g.members, alone)
 }
 
-// id returns the ID of a failure that has nothing left to drop. The ID begins with the kind of the
+// id returns the ID of a finding whose simplest failure is f. The ID begins with the kind of the
 // mechanism. For a bug, the name of its probe and the requests of the blamed call follow, so that a
 // baseline does not accept another bug of the same kind. An example is
 // "release/late/two-holders:release/2/delay-request:GET,DEL".
 func (e *engine) id(f *failure) string {
 	m := f.mechanism
 	p := f.entry.probe
+	if m.Trigger == workload.NoFault {
+		// The probe's fault is not to blame, so it is chance which probe has shown the failure.
+		p = script.Probe{Script: p.Script}
+	}
 	namedAfterScript := m.Trigger == workload.NoFault && strings.TrimSuffix(m.Call, workload.ReuseSuffix) == p.Name()
 	if !f.isBug() || namedAfterScript {
 		return m.Kind()
@@ -128,12 +156,16 @@ func (e *engine) id(f *failure) string {
 func (e *engine) describeGroup(g *group) finding.Finding {
 	f := describeSymptom(g.run(), g.symptom)
 	f.Kind = g.mechanism.Kind()
-	f.ID = g.ids[0]
-	f.Also = distinct(g.ids)[1:]
+	f.ID = g.id
+	f.Also = distinct(append([]string{f.Kind}, g.also...))[1:]
 	f.Accepted = g.accepted
-	f.Shown = g.shown()
+	f.Shown = len(g.sightings)
 	f.Runs = len(g.runs())
-	f.Unconfirmed = g.symptom.Violates() && !slices.ContainsFunc(g.members, (*failure).proven)
+	f.Unconfirmed = e.grave(g.symptom) && !g.confirmed
+	if e.Strict {
+		f.Grade = verdict.GradeViolation
+		f.Symptom.Grade = verdict.GradeViolation
+	}
 	var kinds []verdict.SymptomKind
 	for _, m := range g.members {
 		kinds = append(kinds, m.symptom.Kind)
@@ -193,11 +225,11 @@ func Findings(r *executor.Result) (all []finding.Finding) {
 }
 
 // makesRedundant reports whether x need not run, because it could show nothing graver than the
-// confirmed finding g. No probe is redundant if the user has selected probes, or if a baseline needs
-// all IDs.
+// confirmed finding g. No probe is redundant if the user has selected probes, or if a baseline may
+// accept g, because other findings then decide the verdict.
 func (e *engine) makesRedundant(g *group, x *entry) bool {
 	maySkip := !e.exhaustive() && len(e.Only) == 0
-	return maySkip && g.shown() > 1 && g.spoils(x)
+	return maySkip && recurs(g.sightings) && g.spoils(x)
 }
 
 // spoils reports whether x contains the calls of a simpler script in g that gives two holders even
@@ -222,6 +254,7 @@ func (e *engine) summarize() *Summary {
 		} else {
 			unrun++
 		}
+		s.Doubt = cmp.Or(s.Doubt, x.hiddenDoubt())
 	}
 	e.groups, _ = e.regroup()
 	for _, g := range e.groups {
@@ -238,7 +271,7 @@ func (e *engine) summarize() *Summary {
 	s.Planned = len(s.Probes) + unrun
 
 	// Complete the facts, and copy them.
-	e.noteSeen(slices.ContainsFunc(s.Findings, finding.Finding.Fails))
+	e.noteSeen()
 	if e.interrupted || len(e.Only) > 0 || e.Incomplete != "" {
 		e.Coverage.Partial = true
 	}
@@ -254,34 +287,50 @@ func (e *engine) summarize() *Summary {
 	s.Notes = e.Notes
 	s.Incomplete = e.Incomplete
 	s.Wall = time.Since(e.began)
+	if e.Strict {
+		for _, r := range s.Probes {
+			makeStrict(r)
+		}
+	}
 	return s
 }
 
-// noteSeen lists the harm that runs have shown, and that no violation among the findings has.
-//
-// fails says whether some finding fails the run. If none does, noteSeen also checks that no doubt is
-// hidden behind an accepted violation; see noteUnsettled.
-func (e *engine) noteSeen(fails bool) {
+// hiddenDoubt says why x is undecided, if the status of its result does not. Otherwise it returns "". For
+// example, x has a violation, which a baseline may accept, and beside it an undecided symptom.
+func (x *entry) hiddenDoubt() string {
+	why, doubtful := x.doubt()
+	if x.suspect != nil {
+		why = x.suspect.Outcome.Reason
+		doubtful = true
+	}
+	if !doubtful || x.Is(executor.ProbeUnknown) {
+		return ""
+	}
+	return x.probe.Name() + " is undecided: " + why
+}
+
+// noteSeen lists the harm that runs have shown, and that is no violation because it has an explanation. Harm
+// that a recorded stall may explain is listed even if a later run was clean.
+func (e *engine) noteSeen() {
 	found := map[verdict.SymptomKind]bool{}
-	for _, g := range filter(e.groups, func(g *group) bool { return g.symptom.Violates() }) {
-		for _, f := range g.members {
-			found[f.symptom.Kind] = true
-		}
+	for _, f := range e.failures {
+		found[f.symptom.Kind] = found[f.symptom.Kind] || f.symptom.Violates()
 	}
 	probes := map[string][]string{} // the names of the probes, by the format of their line
-	for _, x := range e.entries {
+	for _, x := range e.selected() {
 		for _, r := range x.runs {
 			for _, s := range r.Verdict.Symptoms {
-				if format := x.seenFormat(s); format != "" && (s.Grade == verdict.GradeLimitation || !found[s.Kind]) {
-					probes[format] = append(probes[format], x.probe.Name())
+				var format string
+				switch {
+				case s.Undecided && workload.Harms(s) && !found[s.Kind]:
+					format = inWords(s.Kind) + " in %s, such as %s, which a recorded stall may explain"
+				case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion && !e.Strict:
+					format = "two holders in %[1]s, which is a limitation of this lock"
+				default:
+					continue
 				}
-				if !fails && !found[s.Kind] && x.doubts(s) {
-					e.noteUnsettled(x, s.Detail)
-				}
+				probes[format] = append(probes[format], x.probe.Name())
 			}
-		}
-		if !fails && x.suspect != nil {
-			e.noteUnsettled(x, x.suspect.Outcome.Reason)
 		}
 	}
 	for _, format := range slices.Sorted(maps.Keys(probes)) {
@@ -290,38 +339,8 @@ func (e *engine) noteSeen(fails bool) {
 	}
 }
 
-// noteUnsettled marks the run as incomplete because of a doubt about x, if x also has a violation.
-// The status of x then does not show the doubt, so a baseline that accepts the violation would make
-// the run pass.
-func (e *engine) noteUnsettled(x *entry, why string) {
-	if !x.optional && x.Is(executor.ProbeViolation) {
-		e.Incomplete = cmp.Or(e.Incomplete, x.probe.Name()+" is undecided, apart from its known findings: "+why)
-	}
-}
-
-// doubts reports whether s, a symptom of x that is in no finding, may yet be a violation. An
-// undecided symptom is no longer in doubt once another run has decided the probe.
-func (x *entry) doubts(s verdict.Symptom) bool {
-	explained := s.Undecided && slices.ContainsFunc(x.runs, run.decided)
-	return s.Grade == verdict.GradeViolation && !explained
-}
-
-// seenFormat returns the format of the line in Summary.Seen for the symptom s of x, or "" if s needs
-// no line. The arguments of the format are a number of probes and the name of one of them. An
-// overlap gets a line even if a later run was clean.
-func (x *entry) seenFormat(s verdict.Symptom) string {
-	kind := strings.ReplaceAll(string(s.Kind), "-", " ")
-	switch {
-	case x.optional && s.Violates():
-		return kind + " in %s, such as %s, which ran only to measure the lock or to shrink a finding"
-	case x.optional:
-	case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion:
-		return "two holders in %[1]s, which is a limitation of this lock"
-	case x.doubts(s) || s.Undecided && showsOverlap(s):
-		return kind + " in %s, such as %s, but not confirmed"
-	}
-	return ""
-}
+// inWords returns a kind of symptom as it appears in a sentence, such as "two holders".
+func inWords(k verdict.SymptomKind) string { return strings.ReplaceAll(string(k), "-", " ") }
 
 // showsOverlap reports whether a symptom is what a lock exists to prevent: two holders at once, or
 // work without the lock.

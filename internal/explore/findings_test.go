@@ -23,6 +23,7 @@ func testEngine() *engine {
 func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor.Result {
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
 	r.Verdict.Symptoms = symptoms
+	r.Verdict.Properties = []verdict.Property{{Name: verdict.CallReturns, Class: verdict.Liveness}}
 	if slices.ContainsFunc(symptoms, verdict.Symptom.Violates) {
 		r.Outcome.Status = executor.ProbeViolation
 	} else if slices.ContainsFunc(symptoms, isUndecided) {

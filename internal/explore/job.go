@@ -2,6 +2,8 @@ package explore
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
@@ -24,6 +26,8 @@ type job struct {
 	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the
 	// present call of queue.step.
 	done func(*executor.Result, error) error
+	// late, if set, gets the results instead of done if the exploration has ended in the meantime.
+	late func(report)
 }
 
 // A report has the results of a job.
@@ -47,12 +51,18 @@ func newPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 // play plays and checks the probe of s. With an error, the result has what happened until then, or is
 // nil.
 func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
+	interrupt := make(chan time.Time, 1)
+	defer context.AfterFunc(ctx, func() { interrupt <- time.Now() })()
 	r, err := p.Play(ctx, s, a)
+	interrupted := ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 	if r != nil {
 		if r.Params.Profile == nil {
 			r.Params.Profile = new(s.Probe.Profile)
 		}
 		workload.Judge(ctx, r)
+		if interrupted {
+			cutShort(r, time.Since(<-interrupt))
+		}
 	}
 	return r, err
 }

@@ -22,7 +22,8 @@ import (
 // seed and the lease settings, with defaults for those that are zero. The default ttl is 1 s.
 //
 // If ctx ends first, the summary has Interrupted set. If the lock does not work even without faults,
-// the error wraps executor.ErrSetup.
+// the error wraps executor.ErrSetup. If an error comes after a new violation, Run returns a summary, whose
+// notes have the error.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	return runWorkload(ctx, registry.ForSubject(subject), subject, s, c)
 }
@@ -37,7 +38,9 @@ func runWorkload(
 		e.Note("the clean-up failed: " + err.Error())
 	}
 	e.interrupted = ctx.Err() != nil
-	failed := slices.ContainsFunc(e.selected(), func(x *entry) bool { return x.Is(executor.ProbeViolation) })
+	e.adoptRemainingSamples()
+	e.groups, _ = e.regroup()
+	failed := slices.ContainsFunc(e.groups, func(g *group) bool { return e.grave(g.symptom) && !g.accepted })
 	switch {
 	case err == nil || e.interrupted:
 	case errors.Is(err, errFailFast):

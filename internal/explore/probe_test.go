@@ -272,7 +272,8 @@ func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
 
 func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
 	c := explore.Config{Accepted: []string{"release/late/two-holders:release/2/delay-request:Get,Remove"}, Only: []string{"release"}}
-	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.Violation)
+	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
+	// A further line does no harm.
 	c.Accepted = append(c.Accepted, "release/late/lease-lost:release/2/delay-request:Get,Remove")
 	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
 	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), verdict.Violation)
@@ -411,13 +412,7 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 }
 
 // kinds returns the kind of a finding, and of those that are folded into it.
-func kinds(f finding.Finding) (all []string) {
-	for _, id := range append([]string{f.ID}, f.Also...) {
-		kind, _, _ := strings.Cut(id, ":")
-		all = append(all, kind)
-	}
-	return all
-}
+func kinds(f finding.Finding) []string { return append([]string{f.Kind}, f.Also...) }
 
 // All these bugs are of the kind release/late/two-holders.
 func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
@@ -426,7 +421,7 @@ func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
 	for i, known := range toys {
 		var accepted []string
 		for _, f := range run(t, known.subject(), watchable, explore.Config{Only: only}).Findings {
-			accepted = append(append(accepted, f.ID), f.Also...)
+			accepted = append(accepted, f.ID)
 		}
 		for j, other := range toys {
 			s := run(t, other.subject(), watchable, explore.Config{Only: only, Accepted: accepted})
@@ -469,18 +464,50 @@ func TestOnlyRefusesFaultThatIsNotProbed(t *testing.T) {
 	}
 }
 
-func TestViolationWhileMeasuringIsSeen(t *testing.T) {
-	s := run(t, toy{releaseNothing: true}.subject(), watchable, explore.Config{Only: []string{"once"}})
-	if len(s.Seen) == 0 || !strings.Contains(s.Seen[0], "only to measure") {
-		t.Errorf("seen %q", s.Seen)
+func TestViolationWhileMeasuringIsAFinding(t *testing.T) {
+	for _, c := range []struct {
+		toy  toy
+		only string
+	}{{toy{releaseNothing: true}, "once"}, {toy{shortLease: true}, "A.try"}, {toy{shortLease: true}, "misspelled"}} {
+		wantVerdict(t, run(t, c.toy.subject(), watchable, only(c.only)), verdict.Violation)
 	}
 }
 
-// The victim acquires again right after the fault, and that lease is never renewed.
+func TestOneBugHasOneID(t *testing.T) {
+	for _, c := range []struct {
+		toy  toy
+		only []string
+	}{
+		{toy{readThenRemove: true}, []string{"release/"}},
+		{toy{releaseAnyLease: true}, []string{"release/", "hold/0/"}},
+		{toy{renews: true, renewsAfterCancel: true}, []string{"acquire/1/delay"}},
+	} {
+		config := allOr(c.only...)
+		config.Exhaustive = true
+		config.Accepted = baselineOf(t, run(t, c.toy.subject(), watchable, config))
+		if len(config.Accepted) != 1 {
+			t.Errorf("%+v has the IDs %q", c.toy, config.Accepted)
+		}
+		wantVerdict(t, run(t, c.toy.subject(), watchable, config), verdict.OK)
+	}
+}
+
+// Only a probe with two faults shows the second bug.
+func TestBaselineAcceptsNoFollowUpOfAnotherCall(t *testing.T) {
+	known := toy{renews: true, readThenRemove: true}
+	c := only("release/2/delay-request", "hold/0/clock-behind/then/1/partition/tries")
+	c.Accepted = baselineOf(t, run(t, known.subject(), watchable, c))
+	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
+	known.wallClock = true
+	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.Violation)
+}
+
+// The victim acquires again right after the fault, and that lease is never renewed. The simpler probe, which runs
+// to shrink the finding, shows the same for a later lease.
 func TestLeaseAfterTheFaultMustBeKept(t *testing.T) {
 	subject := toy{renews: true, renewerRests: true}.subject()
 	s := run(t, subject, watchable, explore.Config{Only: []string{"hold/0/partition/leaves"}})
-	if got := ids(s, false); !slices.Equal(got, []string{"retry/any/lease-lost"}) {
+	if got := ids(s, false); !slices.Equal(got, []string{"reuse/any/lease-lost", "retry/any/lease-lost"}) {
 		t.Errorf("violations %q", got)
 	}
 }
@@ -514,11 +541,11 @@ func TestCheckAgreesWithReplay(t *testing.T) {
 	}
 }
 
-// Both bugs give two holders, and are shown as one finding.
+// Both bugs give two holders, but the race needs no lease to run out.
 func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	known, c := toy{renews: true, noDeadline: true, renewsOnce: true}, explore.Config{Only: []string{"hold", slow.Size("release/2/delay-request", "release/")}}
 	for _, f := range run(t, known.subject(), watchable, c).Findings {
-		c.Accepted = append(append(c.Accepted, f.ID), f.Also...)
+		c.Accepted = append(c.Accepted, f.ID)
 	}
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.readThenRemove = true
@@ -529,7 +556,7 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 func TestFailingCallHidesNoTwoHolders(t *testing.T) {
 	lock, c := toy{failsIfOwn: true}, explore.Config{Only: []string{"A.acquire+A2.t"}}
 	for _, f := range run(t, lock.subject(), watchable, c).Findings {
-		c.Accepted = append(c.Accepted, f.IDs()...)
+		c.Accepted = append(c.Accepted, f.ID)
 	}
 	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
 	lock.freesAfterFailure = true
@@ -637,7 +664,7 @@ func TestFailFastStopsAtANewViolation(t *testing.T) {
 		t.Errorf("found %s in %d of %d probes", s.Findings[0].ID, len(s.Probes), s.Planned)
 	}
 	for _, f := range all.Findings {
-		c.Accepted = append(c.Accepted, f.IDs()...)
+		c.Accepted = append(c.Accepted, f.ID)
 	}
 	wantVerdict(t, run(t, subject, watchable, c), verdict.OK)
 }

@@ -119,9 +119,18 @@ func (q *queue) step(ctx context.Context) error {
 		q.window.suspect = 1
 	}
 	if ctx.Err() != nil {
+		q.endLate(c)
 		return context.Cause(ctx)
 	}
 	return c.done(c.result, c.err)
+}
+
+// endLate passes the results of c to the function late of its job. It drops them if the jobs must complete in
+// order, because it is chance which simulations had finished when the exploration ended.
+func (q *queue) endLate(c completion) {
+	if c.late != nil && !q.inOrder {
+		c.late(c.report)
+	}
 }
 
 // start plays j on a new goroutine, which ends once step or clear has received its completion.
@@ -137,10 +146,10 @@ func (q *queue) start(ctx context.Context, j *job) {
 	go func() { completed <- completion{j, j.play(ctx)} }()
 }
 
-// clear drops the waiting jobs, waits for the running ones, and ignores their results.
+// clear drops the waiting jobs, and waits for the running ones, whose results come late.
 func (q *queue) clear() {
 	for _, completed := range q.completions {
-		<-completed
+		q.endLate(<-completed)
 		q.window.leave(nil)
 	}
 	q.waiting = nil

@@ -76,8 +76,13 @@ func (e *engine) enqueue(x *entry) {
 		a.Lane = workload.ProcessLane
 	}
 	x.job = e.newJob(a, func(r *executor.Result, err error) error { return e.record(x, r, err) })
+	x.began = e.ended
 	x.job.order = append([]int{part}, x.order...)
-	x.job.wanted = func() bool { return e.stillWanted(x) }
+	x.job.wanted = func() bool {
+		x.began = e.ended
+		return e.stillWanted(x)
+	}
+	x.job.late = func(r report) { e.recordLate(x, r) }
 	e.queue.push(x.job)
 }
 
@@ -131,10 +136,11 @@ func (e *engine) skip(x *entry) {
 // lock has failed anyway, unless a baseline needs every result. The last retry is also left out if
 // more probes need it than can run at once, because the load then cannot come from our own probes.
 func (e *engine) retries(x *entry) bool {
+	failed := func(g *group) bool { return g.confirmed && g.symptom.Violates() }
 	switch {
 	case e.simulated() || !x.undecided():
 		return false
-	case len(x.runs) > 1 && len(e.announced) > 0 && !e.exhaustive():
+	case len(x.runs) > 1 && slices.ContainsFunc(e.groups, failed) && !e.exhaustive():
 		return false
 	}
 	last := func(x *entry) bool { return countUndecided(x.runs) >= maxUndecided-1 }
@@ -154,8 +160,8 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	switch {
 	case errors.Is(err, workload.ErrWrongKind):
 		return err
-	case unsupported && x.hasEvidence():
-		// Skipping the probe would hide what its earlier runs have shown.
+	case unsupported && (x.hasEvidence() || r != nil && workload.Accuses(r)):
+		// Skipping the probe would hide what its runs have shown.
 		r = e.unknown(x, r, err)
 	case unsupported:
 		name := cmp.Or(string(x.probe.Second.Fault.Effect), x.probe.FaultName())
@@ -194,7 +200,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	if len(x.runs) == 0 && !x.optional {
 		e.state.Done++
 	}
-	e.addRun(x, run{r, overloaded && len(x.failures) > 0})
+	e.addRun(x, e.newRun(r, x.began))
 	if e.retries(x) {
 		e.enqueue(x)
 	}
@@ -204,15 +210,19 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 // unknown returns the result, with the status unknown, of a run of x that ended in err. partial has
 // what happened until then, or is nil.
 //
-// Such a run says nothing about the lock, with one exception. If it shows two holders, they may be
-// the cause of the error as well as its effect, so the run is kept as a suspect.
+// Such a run says nothing about the lock, with one exception. If it shows harm, such as two holders, that
+// may be the cause of the error as well as its effect, so the run is kept as a suspect.
 func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executor.Result {
 	r := &executor.Result{
 		Scenario: e.scenarioOf(x.probe),
 		Outcome:  &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()},
 	}
-	if partial != nil && workload.Shows(partial, verdict.TwoHolders) {
-		r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.TwoHolders, Undecided: true}}
+	if partial == nil {
+		return r
+	}
+	harms := func(s verdict.Symptom) bool { return s.Violates() && workload.Harms(s) }
+	if i := slices.IndexFunc(partial.Verdict.Symptoms, harms); i >= 0 {
+		r.Outcome.Reason = inWords(partial.Verdict.Symptoms[i].Kind) + " in a run that ended in an error: " + err.Error()
 		x.suspect = r
 	}
 	return r
@@ -225,15 +235,15 @@ var errFailFast = errors.New("the run was stopped at its first violation")
 // violations that need no more runs. It returns errFailFast if such a violation must end the run.
 func (e *engine) review() error {
 	if e.outdated {
-		var decisive []*failure
-		e.groups, decisive = e.regroup()
+		var naming []*failure
+		e.groups, naming = e.regroup()
 		e.outdated = false
-		for _, f := range decisive {
+		for _, f := range naming {
 			e.examine(f)
 		}
 	}
 	for _, g := range filter(e.groups, e.isNews) {
-		e.announced[g.failure] = g.ids[0]
+		e.announced[g.failure] = g.id
 		e.state.Violations++
 		if e.Found != nil {
 			e.Found(e.describeGroup(g))
@@ -270,9 +280,9 @@ func (e *engine) examine(f *failure) {
 //
 // It must also be as small as it is likely to get: its parts have run, and so have the simpler
 // probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run,
-// because the baseline may know g by the ID of any of them.
+// because g may yet become part of a finding that the baseline accepts.
 func (e *engine) isNews(g *group) bool {
-	if !g.symptom.Violates() || g.accepted || !g.proven() {
+	if !e.grave(g.symptom) || g.accepted || !g.confirmed {
 		return false
 	}
 	if slices.ContainsFunc(g.members, func(f *failure) bool { return e.announced[f] != "" }) {

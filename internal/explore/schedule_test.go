@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/subjects/program"
+	"github.com/lockproof/lockproof/internal/workload/leader"
+	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -56,18 +59,21 @@ func TestRepetition(t *testing.T) {
 	}{
 		"clean":                      {[]staged{clean}, verdict.OK, "", ""},
 		"timeout recurs":             {[]staged{stuck, clean, stuck}, verdict.Violation, "stuck", ""},
-		"timeout does not recur":     {[]staged{stuck, clean, clean}, verdict.Unknown, "", "stuck in 1 probe, such as A.acquire, but not confirmed"},
+		"timeout does not recur":     {[]staged{stuck, clean, clean}, verdict.Unknown, "stuck?", ""},
 		"two holders need not recur": {[]staged{showing(two), clean, clean}, verdict.Violation, "two-holders", ""},
 		"stall, then clean":          {[]staged{stall, clean}, verdict.OK, "", "two holders in 1 probe"},
 		"only stalls":                {[]staged{stall, stall, stall, stall}, verdict.Unknown, "", "two holders in 1 probe"},
 		"stalls are made up for":     {[]staged{stuck, stall, stall, stuck}, verdict.Violation, "stuck", "two holders in 1 probe"},
-		"overload confirms nothing":  {[]staged{stuck, overload, clean, clean}, verdict.Unknown, "", "stuck in 1 probe"},
+		"overload confirms nothing":  {[]staged{stuck, overload, clean, clean}, verdict.Unknown, "stuck?", ""},
 		"overloads are made up for":  {[]staged{stuck, overload, overload, overload, overload, stuck}, verdict.Violation, "stuck", ""},
 		"graver when repeated":       {[]staged{showing(fails), showing(two, fails), showing(two)}, verdict.Violation, "two-holders call-fails", ""},
-		"timeout before a violation": {[]staged{showing(timeout, fails), clean, clean}, verdict.Violation, "call-fails", "stuck in 1 probe"},
-		"timeout after a violation":  {[]staged{showing(two, timeout), showing(two), showing(two)}, verdict.Violation, "two-holders", "stuck in 1 probe"},
+		"timeout before a violation": {[]staged{showing(timeout, fails), clean, clean}, verdict.Violation, "call-fails stuck?", ""},
+		"timeout after a violation":  {[]staged{showing(two, timeout), showing(two), showing(two)}, verdict.Violation, "two-holders stuck?", ""},
+		"certain when repeated":      {[]staged{stuck, {symptoms: []verdict.Symptom{{Kind: verdict.Stuck}}, overloaded: true}}, verdict.Violation, "stuck", ""},
+		"task repeated in a stall":   {[]staged{showing(verdict.Symptom{Kind: verdict.RanTwice, Undecided: true}), clean}, verdict.OK, "", "ran twice in 1 probe"},
+		"dies after late work":       {[]staged{{symptoms: []verdict.Symptom{{Kind: verdict.LateWork}}, err: died}, clean}, verdict.Unknown, "", ""},
 		"process dies":               {[]staged{{err: died}, clean}, verdict.OK, "", ""},
-		"dies after two holders":     {[]staged{{symptoms: showing(two).symptoms, err: died}, clean}, verdict.Unknown, "", "two holders in 1 probe"},
+		"dies after two holders":     {[]staged{{symptoms: showing(two).symptoms, err: died}, clean}, verdict.Unknown, "", ""},
 		"start fails":                {[]staged{{err: executor.ErrSetup}, clean}, verdict.Unknown, "", ""},
 		"start fails in an overload": {[]staged{{err: executor.ErrSetup, overloaded: true}, clean}, verdict.OK, "", ""},
 	} {
@@ -75,8 +81,10 @@ func TestRepetition(t *testing.T) {
 			e := testEngine()
 			s := stage(t, e, c.runs)
 			var found []string
-			for _, id := range baselineOf(s) {
-				found = append(found, strings.TrimPrefix(id, "A.acquire/no-fault/"))
+			for _, f := range s.Findings {
+				for _, kind := range append([]string{f.Kind}, f.Also...) {
+					found = append(found, strings.TrimPrefix(kind, "A.acquire/no-fault/")+strings.Repeat("?", rank(f.Unconfirmed)))
+				}
 			}
 			if got, why := s.Verdict(); got != c.want || strings.Join(found, " ") != c.found {
 				t.Errorf("verdict %s (%s), found %q", got, why, found)
@@ -85,6 +93,73 @@ func TestRepetition(t *testing.T) {
 				t.Errorf("seen %q", seen)
 			}
 		})
+	}
+}
+
+// Each of two probes shows late work once. A single stall would explain both if they ran at the same time.
+func TestSightingsInDifferentProbesAddUp(t *testing.T) {
+	late := verdict.Symptom{Kind: verdict.LateWork, Timing: true}
+	for name, c := range map[string]struct {
+		together, overloaded, interrupted bool
+		want                              verdict.Status
+	}{
+		"one after the other": {want: verdict.Violation},
+		"never repeated":      {interrupted: true, want: verdict.Violation},
+		"at the same time":    {together: true, want: verdict.Unknown},
+		"in an overload":      {overloaded: true, want: verdict.Unknown},
+	} {
+		e := testEngine()
+		e.scenario.Kind = history.KindLeader
+		var err error
+		for _, step := range []string{leader.Leader, leader.Standby} {
+			x := e.add(script.Probe{Script: replica.InTurn, Point: script.Point{Step: step}, Fault: fault.Fault{Effect: fault.Partition}})
+			if !c.together {
+				e.enqueue(x)
+			}
+			e.queue.window.suspect = rank(c.overloaded)
+			err = errors.Join(err, e.record(x, e.resultOf(x.probe, late), nil), e.review())
+			e.queue.window.suspect = 0
+			for x.job != nil && !c.interrupted {
+				err = errors.Join(err, e.record(x, e.resultOf(x.probe), nil), e.review())
+			}
+		}
+		e.interrupted = c.interrupted
+		if got, why := e.summarize().Verdict(); err != nil || got != c.want {
+			t.Errorf("%s: %v, verdict %s (%s)", name, err, got, why)
+		}
+	}
+}
+
+// A run in which the fault did not fire says nothing about the two holders that followed the fault before.
+func TestOnlyARunThatGetsAsFarClearsUpADoubt(t *testing.T) {
+	for first, want := range map[executor.ProbeStatus]verdict.Status{executor.ProbeUnknown: verdict.Unknown, executor.ProbeNotReached: verdict.OK} {
+		e := testEngine()
+		e.addFailure(script.Probe{Script: "A.acquire"})
+		x := e.add(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.LoseReply}})
+		r := e.resultOf(x.probe, verdict.Symptom{Kind: verdict.TwoHolders, Undecided: true})
+		r.Outcome.Status = first
+		err := e.record(x, r, nil)
+		for err == nil && x.job != nil {
+			r = e.resultOf(x.probe)
+			r.Outcome.Status = executor.ProbeNotReached
+			err = e.record(x, r, nil)
+		}
+		if got, why := e.summarize().Verdict(); err != nil || got != want {
+			t.Errorf("after a run that was %s: %v, verdict %s (%s)", first, err, got, why)
+		}
+	}
+}
+
+func TestBaselineAcceptsNoRareRaceInAnotherCall(t *testing.T) {
+	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
+	e.addFailure(script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release"}, Fault: fault.Fault{Effect: fault.DelayRequest}}, two)
+	e.Accepted = baselineOf(summaryOf(e.entries, nil))
+	race := script.Probe{Script: "A.acquire", Point: script.Point{Step: "acquire"}, Fault: fault.Fault{Effect: fault.LoseReply}}
+	e.addFailure(race, two)
+	e.addFailure(race)
+	e.addFailure(race)
+	if got, _ := e.summarize().Verdict(); got != verdict.Violation {
+		t.Errorf("verdict %s", got)
 	}
 }
 
@@ -110,7 +185,7 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	if err := errors.Join(finish(short, stall), finish(long, two), finish(short, two)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails})); !errors.Is(err, errFailFast) {
+	if err := errors.Join(finish(short, two), finish(long, verdict.Symptom{Kind: verdict.CallFails, Property: verdict.CallReturns})); !errors.Is(err, errFailFast) {
 		t.Errorf("a new violation gives %v", err)
 	}
 }

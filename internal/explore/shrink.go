@@ -5,6 +5,7 @@ package explore
 
 import (
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -19,32 +20,35 @@ type group struct {
 	*failure
 	// members are all failures of the group, beginning with the simplest.
 	members []*failure
-	// ids are the lines that a baseline needs in order to accept the group.
-	ids []string
-	// accepted reports that the baseline has all of the ids.
+	// id is the line with which a baseline accepts the group. It follows from the naming failure alone, so it
+	// does not depend on which other probes have shown the same problem.
+	id string
+	// also has the kinds of the findings that were merged into this one.
+	also []string
+	// accepted reports that the baseline lists id.
 	accepted bool
+	// confirmed reports that the symptom cannot be due to a stall.
+	confirmed bool
 }
 
-// absorb adds the members and the IDs of other to g.
+// absorb adds the members of other to g.
 func (g *group) absorb(other *group) {
 	g.members = append(g.members, other.members...)
-	g.ids = append(g.ids, other.ids...)
+	if other.id != "" {
+		g.also = append(append(g.also, other.mechanism.Kind()), other.also...)
+	}
 }
 
 // shrink merges each group into the simplest group that it shrinks to, and returns the groups that
 // remain. groups must be sorted from the simplest on. A failure shrinks only to one with the same
-// symptom and grade. A failure that the baseline lacks never shrinks to one that the baseline has,
-// nor the other way round.
+// symptom and grade.
 //
-// Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
-// group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
-// groups in it. So a guess that two failures have the same cause shortens the report, but never
-// makes a baseline accept more.
+// Failures are shrunk twice, first by the rule dropsTo, and then by the bolder rule simplifiesTo. Each group
+// that remains is a finding, which a baseline accepts as a whole. So each rule needs a reason to think that two
+// failures have the same cause, or else a known bug would hide a new one.
 func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
 	for _, g := range groups {
-		i := slices.IndexFunc(remaining, func(to *group) bool {
-			return sameSymptom(g.symptom, to.symptom) && g.accepted == to.accepted && shrinksTo(g.failure, to)
-		})
+		i := slices.IndexFunc(remaining, func(to *group) bool { return sameSymptom(g.symptom, to.symptom) && shrinksTo(g.failure, to) })
 		if i < 0 {
 			remaining = append(remaining, g)
 		} else {
@@ -80,7 +84,7 @@ func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.Und
 func (f *failure) dropsTo(to *group) bool {
 	switch {
 	case f.mechanism == to.mechanism:
-		return !f.isBug() || !namerOf(f.run()).Grouping().IDPerProbe
+		return true
 	case !f.isBug() || f.mechanism.Call == workload.LockCall:
 		// The name of such a failure does not depend on its probe, so another name is another problem.
 		return false
@@ -107,16 +111,52 @@ func (f *failure) simplifiesTo(to *group) bool {
 	switch {
 	case !f.isBug():
 		return false
-	case f.rare() || f.entry.probe.IsFollowUp():
-		// Such a failure does not tell which call is to blame, so it joins any finding with its symptom.
+	case f.rare() && !to.accepted:
+		// A race may show in any probe, and does not tell which call is to blame. So it joins any finding with
+		// its symptom. That is too wild a guess to let a baseline accept the race.
 		return true
 	case rules.ByMechanismAlone:
 		return rules.SameCause(f.mechanism, to.mechanism)
 	case to.mechanism.Trigger == workload.NoFault:
 		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
-		return to.entry.lane != workload.AloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
+		sameCalls := to.entry.lane != workload.AloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
+		return sameCalls && !f.tooEarlyFor(to)
+	case f.entry.probe.IsFollowUp() && rules.SameCause(f.atFirstFault(), to.atFirstFault()):
+		return true
+	case to.entry.probe.IsFollowUp():
+		return false
 	}
 	return rules.SameCause(f.mechanism, to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
+}
+
+// atFirstFault returns the mechanism of f. For a follow-up, it blames the call of the first fault instead,
+// because the later calls and faults may only reveal what that fault has left behind.
+func (f *failure) atFirstFault() workload.Mechanism {
+	m := f.mechanism
+	if p := f.entry.probe; p.IsFollowUp() {
+		m.Call = string(p.FindStep().Call)
+	}
+	return m
+}
+
+// tooEarlyFor reports whether f has two holders too soon after a grant to have the same cause as the group
+// to. For example, a lock stops renewing, so that c1 is granted it once c0 has held it for more than a ttl. That
+// cannot explain a probe in which c0 has only just been granted the lock. Half a ttl allows for probes that try
+// the lock at different times.
+func (f *failure) tooEarlyFor(to *group) bool {
+	reach := f.sinceGrant() + f.run().Params.TTL/2
+	asEarly := func(m *failure) bool { return m.sinceGrant() <= reach }
+	return f.symptom.Kind == verdict.TwoHolders && !slices.ContainsFunc(to.members, asEarly)
+}
+
+// sinceGrant returns the time from the last grant before the symptom of f to that symptom, or 0.
+func (f *failure) sinceGrant() time.Duration {
+	for _, e := range slices.Backward(f.run().History) {
+		if e.Op == history.OpAcquire && e.Phase == history.OK && e.Time() < f.symptom.At {
+			return f.symptom.At - e.Time()
+		}
+	}
+	return 0
 }
 
 // featuresOf returns the unusual calls that may have led to the symptom s of r, in the terms of

@@ -36,7 +36,7 @@ type Summary struct {
 	Findings []finding.Finding
 	// Coverage says how deep the probes went.
 	Coverage workload.Coverage
-	// Seen has a line for each kind of harm that was seen, but that no violation among Findings shows.
+	// Seen has a line for each kind of harm that was seen, but that a limitation or a stall explains.
 	Seen []string
 	// NotTested lists what could not be probed.
 	NotTested []workload.NotTested
@@ -44,6 +44,9 @@ type Summary struct {
 	Notes []string
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
 	Incomplete string
+	// Doubt, if set, names a probe that is undecided although its status does not say so, and gives the
+	// reason. The verdict cannot be OK then.
+	Doubt string
 	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
 	Planned int
 	// Interrupted reports that the context of Run ended before the run did.
@@ -81,7 +84,9 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 	case s.Incomplete != "":
 		return verdict.Unknown, s.Incomplete
 	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
-		return verdict.Unknown, "a finding is unconfirmed"
+		return verdict.Unknown, "a finding is unconfirmed: it did not recur, and a stall may have gone unrecorded"
+	case s.Doubt != "":
+		return verdict.Unknown, s.Doubt
 	}
 	if undecided := s.Undecided(); len(undecided) > 0 {
 		r := undecided[0]

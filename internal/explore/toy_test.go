@@ -214,7 +214,7 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subject.Options)
 	if c.ownerIsClient {
 		l.value = c.id
 	}
-	if first := c.held[name]; first != nil {
+	if first := c.held[name]; first != nil && first.until > rt.Now() {
 		l.until, l.value = first.until, first.value
 		return l, nil
 	}

@@ -33,8 +33,8 @@ const (
 	indent                           = "   "
 	// A story has this many lines besides the events that the checker cites.
 	shortStory, longStory = 14, 200
-	// maxStories and maxIDs limit what is shown unless the output is verbose.
-	maxStories, maxIDs = 5, 3
+	// maxStories limits what is shown unless the output is verbose.
+	maxStories = 5
 )
 
 // Terminal writes the sections as text.
@@ -129,13 +129,7 @@ func (t *terminal) finding(e *entry, withStory bool) {
 	}
 	t.wrapped(indent, append(e.remarks(), e.Advice, e.Evidence())...)
 	if withStory || e.Fails() {
-		ids := e.IDs()
-		if len(ids) > maxIDs && !t.Verbose {
-			ids = append(ids[:maxIDs-1], fmt.Sprintf("... and %d more", len(ids)-maxIDs+1))
-		}
-		for _, id := range ids {
-			t.unwrapped(indent+"id ", id)
-		}
+		t.unwrapped(indent+"id ", e.ID)
 		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
 	t.unwrapped(indent+"replay: ", e.Replay)

@@ -167,7 +167,7 @@ func (e *entry) Evidence() string {
 	if s := e.Run.Scenario; s.ShrunkFrom != nil {
 		parts[0] += " with " + humanize.Counted(s.Clients, "client") + " and " + humanize.Counted(len(s.Plan), "fault")
 	}
-	if e.Runs > 1 {
+	if e.Runs > 1 || e.ID != "" && e.Grade == verdict.GradeViolation {
 		parts = append(parts, "seen in "+humanize.Count(e.Shown)+" of "+humanize.Counted(e.Runs, "run")+explore.Needs(e.Earlier))
 	}
 	if len(e.Probes) > 1 {

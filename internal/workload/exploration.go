@@ -29,7 +29,8 @@ type Exploration struct {
 	// Only lists the names that the user has given in order to run only some of the probes. It is
 	// empty if the user wants all probes. See [Exploration.Select].
 	Only []string
-	// Strict makes every limitation and warning a violation.
+	// Strict is set if every limitation and warning will be reported as a violation. The runs are not checked
+	// that way, and a workload must not leave out a probe because of it.
 	Strict bool
 	// Budget is how long the whole exploration may take. The workload first runs its usual probes.
 	// If time is left, it may plan further ones, such as longer scripts. If Budget is 0, only the
@@ -58,6 +59,9 @@ type Explorer interface {
 	// Adopt records a run that was played and checked outside the plan, for example during the
 	// measurement. The run counts as a run of the probe in its Scenario.Probe, so that probe need
 	// not be played again. Adopt adds the probe to the plan if necessary.
+	//
+	// A workload should adopt every run for which [Accuses] is true, once the profile is complete. If it does
+	// not get that far, the Explorer itself reports the violations that depend on no time limit.
 	Adopt(*executor.Result)
 	// Reset starts the exploration over after a failed measurement. It waits for any runs in
 	// progress, and empties both the plan and the map Facts.Unsupported. It also stops the idle
@@ -130,8 +134,8 @@ type Planned interface {
 	// SetOptional changes what Optional reports.
 	SetOptional(bool)
 	// Selected reports whether the probe counts for the exploration's final summary. It does unless
-	// it is optional, or the Explorer has dropped it. The Explorer drops a probe whose fault cannot
-	// be injected, for example.
+	// the Explorer has dropped it, or it is optional and none of its runs accuses the subject (see
+	// [Accuses]). The Explorer drops a probe whose fault cannot be injected, for example.
 	Selected() bool
 }
 

@@ -75,6 +75,18 @@ func Shows(r *executor.Result, kind verdict.SymptomKind) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
 }
 
+// Harms reports whether s is what a lock or a queue exists to prevent: two holders at once, work without the
+// lock, or a task that ran twice or was lost.
+func Harms(s verdict.Symptom) bool {
+	return slices.Contains([]verdict.SymptomKind{verdict.TwoHolders, verdict.LateWork, verdict.RanTwice, verdict.TaskLost}, s.Kind)
+}
+
+// Accuses reports whether the checked run r has a violation, or harm that the checker could not decide. Such a
+// run must not be dropped, for whatever purpose it was played; see Explorer.Adopt.
+func Accuses(r *executor.Result) bool {
+	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() || s.Undecided && Harms(s) })
+}
+
 // Stalled reports whether the host stalled so much during r that a correct lock may have been unable
 // to renew a lease in time. That is the case if the stalls within some interval of one ttl add up to
 // more than limits.LongStall, a third of the ttl.

@@ -222,7 +222,7 @@ func (r *row) Violations(b bug) []finding {
 	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(f.kinds(), b.shows) })
 }
 
-// FoundAs returns the IDs of the violations that a bug caused. One that was folded into another has its own.
+// FoundAs returns the IDs of the violations that a bug caused. One that was folded into another is named by its own kind.
 func (r *row) FoundAs(b bug) (ids []string) {
 	for _, f := range r.Violations(b) {
 		all := append([]string{f.ID}, f.Also...)

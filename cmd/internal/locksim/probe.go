@@ -62,7 +62,7 @@ With --subject given twice, the clients alternate between the two, as in a
 rolling upgrade. All probes then run twice, so that faults hit each subject.
 
 A baseline lists the IDs of known findings, one per line, so that only new
-ones fail the run. An ID accepts one bug with one symptom.
+ones fail the run. An ID accepts one finding, in all probes that show it.
 
 ` + lookup.ApplicationHelp,
 		Example: `  locksim probe --subject natslock

@@ -20,7 +20,7 @@ type Finding struct {
 	// Kind is the beginning of ID, which bugs of the same sort have in common, such as
 	// "release/late/two-holders".
 	Kind string
-	// Also lists the IDs of other failures that are taken to have the same cause.
+	// Also lists the other kinds of failures that are taken to have the same cause. ID accepts them too.
 	Also []string
 	// Title describes the finding in one line.
 	Title string
@@ -50,10 +50,10 @@ type Finding struct {
 	// Skipped is the number of probes that were not run because they contain the script of Run, and so
 	// would only have failed in the same way.
 	Skipped int
-	// Unconfirmed reports that testing ended before Run could be repeated, or that the checker could not
-	// decide the symptom.
+	// Unconfirmed reports that an unrecorded stall could explain the symptom, which has not recurred, or
+	// that the checker could not decide the symptom.
 	Unconfirmed bool
-	// Accepted reports that the baseline lists all of the finding's IDs.
+	// Accepted reports that the baseline lists the finding's ID.
 	Accepted bool
 }
 
@@ -61,9 +61,6 @@ type Finding struct {
 func (f Finding) Fails() bool {
 	return f.Grade == verdict.GradeViolation && !f.Accepted && !f.Unconfirmed
 }
-
-// IDs returns ID and Also. A baseline must list all of them to accept the finding.
-func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
 // Cited returns the indexes in Run.History of the events that the checker cites, in ascending order.
 // It leaves out any index that the history does not have.

@@ -56,9 +56,15 @@ func MeasureCrash(
 	// probe lets a standby run before it crashes the leader.
 	//
 	// There is no second try for a job, because the probes of a job do not wait for its standbys to be
-	// ready. Nor is there one with --strict, under which the missed takeover is a violation.
+	// ready.
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
-	if mayNotBeReady && !strict {
+	if mayNotBeReady && strict {
+		// The missed takeover will be reported as a violation, which needs a second sighting.
+		if _, _, err := crashLeader(ctx, play, s, *m); err != nil {
+			return nil, err
+		}
+	}
+	if mayNotBeReady {
 		later := *m
 		later.Work.Ready = 2 * (m.Work.Ready + history.Duration(limits.StartupTime))
 		crash, takeover, err = crashLeader(ctx, play, s, later)
@@ -304,7 +310,7 @@ func (e *planner) noteSlowStandby() {
 	// Work.Ready is how long a probe lets a standby run before it crashes the leader. If that time is
 	// longer now than in the first crash of the measurement, then MeasureCrash has raised it, because
 	// the standby took over only when it had more time.
-	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready {
+	if first := e.Crashes[0].Scenario.Probe.Profile.Work.Ready; first < e.Profile.Work.Ready && !e.Strict {
 		e.Seen = append(e.Seen,
 			"no takeover by a standby that had just started, which may not have been ready; --strict makes that a violation")
 	}

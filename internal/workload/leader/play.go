@@ -48,11 +48,10 @@ func Play(
 		Complete:   g.addLeases,
 		Assess:     g.assess,
 	})
-	if err != nil {
-		return nil, err
+	if r != nil {
+		r.Outcome.StandbyTookLock = standbyTookLock(r)
 	}
-	r.Outcome.StandbyTookLock = standbyTookLock(r)
-	return r, nil
+	return r, err
 }
 
 // Params returns the parameters with which the history of the probe s.Probe is checked; see

@@ -31,6 +31,8 @@ type planner struct {
 
 	// samples are all runs without faults that were made to measure the lock or to see its requests.
 	samples []*executor.Result
+	// measured is set once the profile is complete.
+	measured bool
 	// idleOps has the operations, or types of request, that a client sends while it neither holds nor
 	// wants a lock. An example is the heartbeat of a session.
 	idleOps map[string]bool
@@ -80,6 +82,9 @@ func (e *planner) explore(ctx context.Context) error {
 		acquire, err = e.planFirstProbes(ctx)
 	}
 	if err != nil {
+		if e.measured {
+			e.adoptSamples(ctx, nil) // their violations count in spite of the error
+		}
 		return err
 	}
 	e.warnOfLongLease()
@@ -134,7 +139,7 @@ func (e *planner) place(ctx context.Context) error {
 	if p == nil || e.Simulated() || !slices.Contains(p.Can, protocol.CanHostMany) {
 		return nil
 	}
-	trial := workload.Assignment{Probe: script.Probe{Script: script.Once, Strict: e.Strict}, TriesSharing: true}
+	trial := workload.Assignment{Probe: script.Probe{Script: script.Once}, TriesSharing: true}
 	switch _, err := e.PlayNow(ctx, trial); {
 	case err == nil:
 		e.Placement = executor.Shared

@@ -57,6 +57,9 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
+		for _, r := range where(results, workload.Accuses) {
+			e.Adopt(r)
+		}
 		// In the second probe, a grant to the contender shows a bypass only if it comes promptly,
 		// before the victim's request can time out. A later grant may be correct, because after a
 		// timeout the victim may give up its acquire and free the lock.

@@ -85,6 +85,7 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
+	e.measured = true
 	// The number of probes that run side by side normally grows gradually. Probes that share
 	// processes cost little to start, so let many start at once.
 	if e.Placement == executor.Shared {
@@ -157,23 +158,20 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 // The parameter final lists the final samples, which are those made after the profile was complete.
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
-		x := e.Find(r.Scenario.Probe.Script)
-		if x == nil || x.Is(executor.ProbeViolation) {
-			continue
-		}
 		// Check the sample again, because the profile may have been incomplete when the sample ran.
 		r.Params.Profile = new(e.Profile)
 		workload.Judge(ctx, r)
+		x := e.Find(r.Scenario.Probe.Script)
 		isFinal := slices.Contains(final, r)
-		// Adopt a final sample if its probe still needs a run. Adopt any sample that shows a
-		// violation, because a later run might not show the violation again.
-		if r.Outcome.Status == executor.ProbeViolation || isFinal && !x.Decided() {
+		// Adopt a final sample if its probe still needs a run. Adopt any sample that accuses the lock, because
+		// a later run might not show the same again.
+		if workload.Accuses(r) || isFinal && x != nil && !x.Decided() {
 			e.Adopt(r)
 		}
 		// A sample that is not final may have had the wrong timing, because its waits came from an
-		// incomplete profile. If such a sample was adopted for its violation, the probe now counts as
-		// run. Run the probe once more with the complete profile, if the user has selected it.
-		if !isFinal && x.Ran() && !x.Optional() {
+		// incomplete profile. If such a sample was adopted, the probe now counts as run. Run the probe
+		// once more with the complete profile, if the user has selected it.
+		if !isFinal && x != nil && x.Ran() && !x.Optional() {
 			e.Repeat(x)
 		}
 	}

@@ -34,8 +34,8 @@ type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 // the work. The function sets s.Probe itself.
 //
 // If no replica takes over, the others may not have been ready yet when the crash came. So a
-// CrashFunc may try again with a later crash. It must not do so if the parameter "strict" is true,
-// which means that the user gave --strict.
+// CrashFunc may try again with a later crash. If the parameter "strict" is true, which means that the user
+// gave --strict, it must first repeat the early crash, so that the missing takeover can be confirmed.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
@@ -109,12 +109,19 @@ type Planner struct {
 func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc) (err error) {
 	play := func(s scenario.Scenario) (*executor.Result, error) {
 		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Samples: 1})
-		if err == nil && s.Probe.HasFault() {
+		switch {
+		case err != nil:
+		case s.Probe.HasFault():
 			e.Crashes = append(e.Crashes, r)
+		default:
+			e.Calm = r
 		}
 		return r, err
 	}
-	if e.Calm, e.crash, err = Measure(ctx, play, e.Scenario, e.Strict, measureCrash); err != nil {
+	if _, e.crash, err = Measure(ctx, play, e.Scenario, e.Strict, measureCrash); err != nil {
+		if e.Calm != nil {
+			e.adoptCalm() // its violations count in spite of the error
+		}
 		return err
 	}
 	e.Profile = e.Calm.Scenario.Probe.Profile
@@ -141,10 +148,12 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	e.Add(script.Probe{Script: Together})
 	planFaults()
 	e.NoteNoRequests(e.Calm, "{shared}", true)
-	if err := e.Select(nil); err != nil {
+	err := e.Select(nil)
+	e.adoptCrashes()
+	e.adoptCalm()
+	if err != nil {
 		return err
 	}
-	e.adoptViolations()
 	// Tell the user how long the probes will take. Estimate the length of one probe from that of the
 	// run with the crash. Assume that the probes run in waves, in which each worker runs one probe.
 	// Add one more wave, because probes that fail are run again to confirm the failure.
@@ -170,24 +179,46 @@ func (e *Planner) noteFailsIfHeld() {
 	}
 }
 
-// adoptViolations makes sure that a violation which was seen while measuring is reported, even if no
-// later run shows it again. Only the runs of planned probes are reported. So a run with such a
-// violation is passed to e.Adopt, which adds the run's probe to the plan, and treats the run as if it
-// had been planned.
-func (e *Planner) adoptViolations() {
+// adoptCalm makes sure that what the run without a fault has shown is reported, even if no later run shows it
+// again.
+func (e *Planner) adoptCalm() {
+	if workload.Accuses(e.Calm) {
+		e.Adopt(e.Calm)
+	}
+}
+
+// adoptCrashes does the same for the runs with a crash.
+func (e *Planner) adoptCrashes() {
 	for _, r := range e.Crashes {
-		// A missing takeover (verdict.Stuck) counts only in the last run with a crash. In an earlier
-		// run, the surviving replica may not have been ready yet.
-		counts := func(s verdict.Symptom) bool { return s.Violates() && (r == e.crash || s.Kind != verdict.Stuck) }
-		if slices.ContainsFunc(r.Verdict.Symptoms, counts) {
+		// A missing takeover is a violation only in the last of these runs. In an earlier run, the surviving
+		// replica may not have been ready yet.
+		missed := r != e.crash && excuseMissingTakeover(r)
+		// If the replica was later given more time, and then took over, the user who gave --strict wants to know.
+		tooEarly := missed && e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready
+		if workload.Accuses(r) || tooEarly {
 			e.Adopt(r)
 		}
+		if tooEarly {
+			x := e.Add(*r.Scenario.Probe)
+			x.SetOptional(false)
+			e.Repeat(x) // with the longer time
+		}
 	}
-	// A violation without any fault is reported even if the user has selected only other probes.
-	if e.Calm.Outcome.Status == executor.ProbeViolation {
-		e.Adopt(e.Calm)
-		e.Add(*e.Calm.Scenario.Probe).SetOptional(false)
+}
+
+// excuseMissingTakeover regrades the symptom verdict.Stuck of r as a warning, and reports whether r has that
+// symptom.
+func excuseMissingTakeover(r *executor.Result) bool {
+	symptoms := r.Verdict.Symptoms
+	i := slices.IndexFunc(symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && s.Violates() })
+	if i < 0 {
+		return false
 	}
+	symptoms[i].Grade = verdict.GradeWarning
+	if !slices.ContainsFunc(symptoms, verdict.Symptom.Violates) {
+		r.Outcome.Status = executor.ProbeWarning
+	}
+	return true
 }
 
 // AddSupported plans each of the given probes whose fault can be injected with this backend and its

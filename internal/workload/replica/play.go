@@ -73,7 +73,8 @@ type Hooks struct {
 
 // Play runs the group's probe on a new server, and returns the result, which the caller must still
 // pass to the checker. Play first waits until the Limiter lets another probe start. Play's errors
-// are those of executor.Lab.Run, and include set-up errors. A group can be played only once.
+// are those of executor.Lab.Run, and include set-up errors. With an error, the result has what
+// happened until then, or is nil. A group can be played only once.
 //
 // The result also says if the probe did not test what it was meant to, for example because its
 // fault did not fire; see Group.record.
@@ -112,10 +113,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under libfaketime")
 	}
-	if err := errors.Join(err, lab.Close(), dir.Remove()); err != nil {
-		return nil, err
-	}
-	return r, nil
+	return r, errors.Join(err, lab.Close(), dir.Remove())
 }
 
 // NewGroup returns the group for the probe of s, or a set-up error if the backend is simulated. The
