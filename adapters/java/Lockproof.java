@@ -18,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.StringJoiner;
+import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
@@ -52,7 +53,8 @@ import java.util.concurrent.TimeUnit;
  *
  * <p>Each client has one adapter. Override {@link #tryAcquire} and {@link #release}, and of the
  * rest what the library has; set the fields in the constructor. Each lease has a thread of its own, on which
- * it is acquired, tested and released. An exception fails the call and leaves its outcome open; a release
+ * it is acquired, tested and released. If an acquire is not granted, the next one is a retry by the same caller,
+ * and runs on the same thread. An exception fails the call and leaves its outcome open; a release
  * that failed may be called again.
  *
  * <p>A process may host many clients. The kit calls {@code main} again for each. They would share static fields,
@@ -241,6 +243,8 @@ public abstract class Lockproof<L> {
     public final boolean shared;
     /** False if the lease should not be renewed in the background. */
     public final boolean renew;
+    /** A unique name for the caller, which its retries keep. Pass it to a library that asks for an owner's ID. */
+    public final String caller;
 
     private final Server server;
     // These two belong to the thread, which a read inside a write shares with the outer call.
@@ -258,6 +262,7 @@ public abstract class Lockproof<L> {
       key = env.namespace.isEmpty() ? name : env.namespace + "-" + name;
       shared = request.is("shared");
       renew = !request.is("no_renewal");
+      caller = outer == null ? request.text("caller") : outer.caller;
     }
 
     /**
@@ -315,6 +320,8 @@ public abstract class Lockproof<L> {
     private final CountDownLatch cancelled = new CountDownLatch(1);
     private Thread thread; // while it may be interrupted
     private volatile boolean releases;
+    /** After an acquire that was not granted: the next acquire, or null if the thread is not needed for it. */
+    private final CompletableFuture<Json> retry = new CompletableFuture<>();
 
     synchronized void cancel() {
       cancelled.countDown();
@@ -469,6 +476,7 @@ public abstract class Lockproof<L> {
     private volatile Long channel; // null if there is none
     private volatile Thread connector; // until it has connected
     private volatile boolean connected, closed;
+    private Waiter ungranted; // of the last acquire that was not granted, whose thread awaits a retry
     private volatile int connectFailures;
     private volatile String connectError = "no answer yet";
 
@@ -493,6 +501,7 @@ public abstract class Lockproof<L> {
     synchronized void drop() {
       dropped.complete(null);
       waiters.values().forEach(this::cancel);
+      passRetry(null);
       leases.values().forEach(lease -> lease.call.jobs.add(() -> {})); // wakes its thread
       if (connector != null) {
         connector.interrupt();
@@ -563,9 +572,28 @@ public abstract class Lockproof<L> {
     }
 
     void answer(Json request, String type, Json fields) {
-      waiters.remove(request.number("id"));
+      Waiter waiter = waiters.remove(request.number("id"));
+      if (request.text("type").equals("acquire") && !type.equals("ok")) {
+        awaitRetry(waiter); // before the answer, on which the retry may follow at once
+      }
       send(fields.with("type", type).with("id", request.number("id"))
           .with("started_ns", request.get("started_ns")).with("ended_ns", request.get("ended_ns")));
+    }
+
+    /** Keeps the thread of an acquire that was not granted for the next acquire, and ends any earlier such thread. */
+    synchronized void awaitRetry(Waiter waiter) {
+      passRetry(null);
+      ungranted = waiter;
+      if (dropped.isDone()) {
+        passRetry(null);
+      }
+    }
+
+    /** Hands an acquire, or null, to the thread that awaits a retry. Reports whether there is one. */
+    synchronized boolean passRetry(Json request) {
+      Waiter waiter = ungranted;
+      ungranted = null;
+      return waiter != null && waiter.retry.complete(request);
     }
 
     /** Makes a call to the adapter, and records the times for the answer to request. */
@@ -602,8 +630,10 @@ public abstract class Lockproof<L> {
       if (type.equals("init")) {
         init(request);
       } else if (type.equals("acquire")) {
-        Waiter waiter = cancellable(request);
-        start(() -> hold(request, waiter));
+        cancellable(request);
+        if (!passRetry(request)) {
+          start(() -> serveCaller(request));
+        }
       } else if (type.equals("cancel")) {
         cancel(waiters.getOrDefault(request.number("id"), new Waiter()));
       } else if (type.equals("check")) {
@@ -673,15 +703,24 @@ public abstract class Lockproof<L> {
       return connected;
     }
 
-    /** The thread of a lease: acquires it, and makes all later calls on it. */
-    void hold(Json request, Waiter waiter) throws Exception {
+    /** The thread of a caller: serves its acquire, and its retries until one is granted. */
+    void serveCaller(Json first) throws Exception {
+      String caller = UUID.randomUUID().toString();
+      for (Json request = first; request != null; ) {
+        Waiter waiter = waiters.get(request.number("id"));
+        request = hold(request.with("caller", caller), waiter) ? null : waiter.retry.join();
+      }
+    }
+
+    /** Acquires a lease, and makes all later calls on it. Reports whether it was granted. */
+    boolean hold(Json request, Waiter waiter) throws Exception {
       if (!awaitConnection(waiter)) {
         refuse(request, "cannot connect: " + connectError, true);
-        return;
+        return false;
       }
       Call call = obtain(request, waiter);
       if (call == null) {
-        return;
+        return false;
       }
       while (!dropped.isDone() && !(call.leases.isEmpty() && call.jobs.isEmpty())) {
         try {
@@ -694,6 +733,7 @@ public abstract class Lockproof<L> {
         L lock = call.leases.get(i).lock;
         guard(() -> release(lock));
       }
+      return true;
     }
 
     /** Answers an acquire, and returns its call if it was granted. */

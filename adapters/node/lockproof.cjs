@@ -23,6 +23,7 @@
 'use strict'
 
 const { AsyncLocalStorage } = require('node:async_hooks')
+const { randomUUID } = require('node:crypto')
 const { readFileSync, realpathSync } = require('node:fs')
 const { pathToFileURL } = require('node:url')
 
@@ -144,6 +145,11 @@ class Call {
     this.shared = Boolean(request.shared)
     /** False if the lease should not be renewed in the background. */
     this.renew = !request.no_renewal
+    /**
+     * A unique name for the caller. If an acquire is not granted, the next one is a retry by the same caller, and has
+     * the same name. Pass it to a library that asks for an owner's ID.
+     */
+    this.caller = request.caller
   }
 
   /** @returns {AbortSignal} Aborts when the caller gives up. Each release has a new one. */
@@ -207,6 +213,7 @@ class Server {
   connectError = 'no answer yet'
   attempted = new Set() // functions to call after an attempt to connect
   running = new Set() // the promises of requests in progress
+  ungranted // the caller of the last acquire that was not granted, until it retries
   closed = false
   dropped = false
   gone = false // dropped, and its grace is over
@@ -249,6 +256,7 @@ class Server {
 
   answer(request, type, fields) {
     this.waiters.delete(request.id)
+    if (request.type === 'acquire' && type !== 'ok') this.ungranted = request.caller
     this.send({ type, id: request.id, ...request.times, ...fields })
   }
 
@@ -272,6 +280,8 @@ class Server {
         this.answer(request, 'ok', { protocol: 1 })
         return this.connect()
       case 'acquire':
+        request.caller = this.ungranted ?? randomUUID()
+        this.ungranted = undefined
         return this.acquire(request, this.cancellable(request))
       case 'cancel':
         return this.waiters.get(request.id)?.abort()
@@ -442,8 +452,8 @@ class Server {
   /** Answers a reenter or a downgrade. */
   async derive(request, lease, signal) {
     const downgrades = request.type === 'downgrade'
-    const { name, renew } = lease.hold.call
-    const hold = request.shared ? new Hold(this, { ...request, lock: name, no_renewal: !renew }, lease.hold) : lease.hold
+    const { name, renew, caller } = lease.hold.call
+    const hold = request.shared ? new Hold(this, { ...request, lock: name, no_renewal: !renew, caller }, lease.hold) : lease.hold
     let lock
     try {
       lock = await hold.attempt(signal, false, call =>

@@ -62,6 +62,7 @@ class Adapter:
 
     Define try_acquire and release, and of the rest what the library has. `lock` is whatever try_acquire
     or acquire returned. Each lease has a thread of its own, on which it is acquired, tested and released.
+    If an acquire is not granted, the next one is a retry by the same caller, and runs on the same thread.
     An exception fails the call and leaves its outcome open; a release that failed may be called again.
 
     Optional methods:
@@ -170,6 +171,7 @@ class Call:
 
     name: the lock's name. key: the name within env.namespace; use it unless the namespace is a table or bucket.
     shared: a read lock is wanted. renew: false if the lease should not be renewed in the background.
+    caller: a unique name for the caller, which its retries keep. Pass it to a library that asks for an owner's ID.
     cancelled: a threading.Event that is set when the caller gives up. Each release has a new one.
     """
 
@@ -178,6 +180,7 @@ class Call:
         self.name = request["lock"]
         self.key = f"{namespace}-{self.name}" if namespace else self.name
         self.shared, self.renew = request.get("shared", False), not request.get("no_renewal")
+        self.caller = outer.caller if outer else request["caller"]
         self.cancelled = self._waiter = self._began = self._until = self._if_granted = None
         self._client, self._lost = client, False
         self._released = None  # the ID of the lease whose successful release has ended the hold
@@ -231,6 +234,7 @@ class _Waiter:
     def __init__(self, client, kind):
         self.client, self.kind, self.cancelled, self.on_cancel = client, kind, threading.Event(), None
         self.done, self.insisting = False, threading.Lock()
+        self.retry = queue.SimpleQueue()  # after an acquire that was not granted: the next request and waiter, or None
 
     def cancel(self):
         self.cancelled.set()
@@ -324,6 +328,7 @@ class _Client:
         self.mutex = threading.RLock()  # orders the messages, and guards the leases and their loss
         self.changed = threading.Condition(self.mutex)  # by an attempt to connect, or a cancellation
         self.opened, self.dropped, self.threads = threading.Event(), threading.Event(), set()
+        self.ungranted = None  # the waiter of the last acquire that was not granted, whose thread awaits a retry
         self.closed = self.gone = False  # gone: dropped, and its grace is over
         self.connected, self.connect_failures, self.connect_error = False, 0, "no answer yet"
 
@@ -352,6 +357,7 @@ class _Client:
         with self.mutex:
             self.dropped.set()
             self.cancel(*self.waiters.values())
+            self.pass_retry(None)
             for lease in self.leases.values():
                 lease.call._jobs.put(lambda: None)  # wakes its thread
 
@@ -410,7 +416,24 @@ class _Client:
         with self.mutex:
             if waiter := self.waiters.pop(request["id"], None):
                 waiter.done = True
+                if waiter.kind == "acquire" and type != "ok":
+                    self.await_retry(waiter)  # before the answer, on which the retry may follow at once
             self.send({"type": type, "id": request["id"], **request.get("times", {}), **fields})
+
+    def await_retry(self, waiter):
+        """Keeps the thread of an acquire that was not granted for the next acquire, and ends any earlier such thread."""
+        self.pass_retry(None)
+        self.ungranted = waiter
+        if self.dropped.is_set():
+            self.pass_retry(None)
+
+    def pass_retry(self, retry):
+        """Hands a request and its waiter, or None, to the thread that awaits a retry. Reports whether there is one."""
+        with self.mutex:
+            waiter, self.ungranted = self.ungranted, None
+        if waiter:
+            waiter.retry.put(retry)
+        return waiter is not None
 
     def fail(self, request, error):
         if isinstance(error, Lost) and "lease" in request:
@@ -425,7 +448,8 @@ class _Client:
             self.start(self.connect)
         elif kind == "acquire":
             self.waiters[request["id"]] = waiter = _Waiter(self, kind)
-            self.start(self.hold, request, waiter)
+            if not self.pass_retry((request, waiter)):
+                self.start(self.serve_caller, request, waiter)
         elif kind == "cancel":
             if waiter := self.waiters.get(request["id"]):
                 self.cancel(waiter)
@@ -472,8 +496,14 @@ class _Client:
             if self.connected or self.dropped.wait(_CONNECT_EVERY):
                 return
 
+    def serve_caller(self, request, waiter):
+        """The thread of a caller: serves its acquire, and its retries until one is granted."""
+        caller = os.urandom(8).hex()
+        while not self.hold({**request, "caller": caller}, waiter) and (retry := waiter.retry.get()):
+            request, waiter = retry
+
     def hold(self, request, waiter):
-        """The thread of a lease: acquires it, and makes all later calls on it."""
+        """Acquires a lease, and makes all later calls on it. Returns its call if it was granted."""
         limit = self.connect_failures + _CONNECT_FAILURES
         with self.changed:
             self.changed.wait_for(lambda: self.connected or self.connect_failures >= limit or waiter.cancelled.is_set())
@@ -485,6 +515,7 @@ class _Client:
             call._jobs.get()()
         for lease in reversed(list(call._leases.values()) if call and not self.closed else []):  # left by a drop
             self.attempt(self.unlock, lease)
+        return call
 
     def acquire(self, request, waiter):
         """Answers an acquire, and returns its call if it was granted."""

@@ -28,6 +28,8 @@ package lockproof
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -154,6 +156,9 @@ type Call struct {
 	Name, Key string
 	// Shared asks for a read lock. Renew is false if the lease should not be renewed in the background.
 	Shared, Renew bool
+	// Caller is a unique name for the caller. If an acquire is not granted, the next one is a retry by the
+	// same caller, and has the same name. Pass it to a library that asks for an owner's ID.
+	Caller string
 
 	session *session
 	*holder
@@ -291,7 +296,8 @@ type request struct {
 		Wall time.Duration `json:"wall_ns"`
 	} `json:"clock"`
 
-	started, ended int64 // around the calls to the adapter; 0 before the first
+	caller         string // see Call.Caller
+	started, ended int64  // around the calls to the adapter; 0 before the first
 }
 
 // timed calls f, and records the times for the answer.
@@ -334,6 +340,7 @@ type session struct {
 	out          *json.Encoder
 	waiters      map[int64]waiter // the requests in progress
 	leases       map[int64]*lease
+	ungranted    string        // the caller of the last acquire that was not granted, until it retries
 	connectError error         // nil once connected
 	failures     int           // to connect
 	attempted    chan struct{} // closed and replaced after each attempt to connect
@@ -377,6 +384,9 @@ func (s *session) send(m message) {
 // answerLocked answers r. s.mu must be held.
 func (s *session) answerLocked(r request, kind string, m message) {
 	delete(s.waiters, r.ID)
+	if r.Type == "acquire" && kind != "ok" {
+		s.ungranted = r.caller
+	}
 	m["type"], m["id"] = kind, r.ID
 	if r.started != 0 {
 		m["started_ns"], m["ended_ns"] = r.started, r.ended
@@ -526,6 +536,7 @@ func (s *server[L]) dispatch(r request) {
 		s.answer(r, "ok", message{"protocol": 1})
 		s.start(s.connect)
 	case r.Type == "acquire":
+		r.caller = s.nextCaller()
 		ctx := s.cancellable(r)
 		s.start(func() { s.acquire(ctx, r) })
 	case r.Type == "cancel":
@@ -589,12 +600,23 @@ func (s *server[L]) connect() {
 	}
 }
 
+// nextCaller returns the Call.Caller of a new acquire.
+func (s *session) nextCaller() string {
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // it fails only if the system has no source of randomness
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	caller := cmp.Or(s.ungranted, hex.EncodeToString(random[:]))
+	s.ungranted = ""
+	return caller
+}
+
 func (s *session) newCall(r request, h *holder) *Call {
 	key := r.Lock
 	if s.env.Namespace != "" {
 		key = s.env.Namespace + "-" + r.Lock
 	}
-	return &Call{Env: s.env, Name: r.Lock, Key: key, Shared: r.Shared, Renew: !r.NoRenewal, session: s, holder: h}
+	return &Call{Env: s.env, Name: r.Lock, Key: key, Shared: r.Shared, Renew: !r.NoRenewal, Caller: r.caller, session: s, holder: h}
 }
 
 func (s *server[L]) acquire(ctx context.Context, r request) {
@@ -744,7 +766,7 @@ func (s *server[L]) derive(ctx context.Context, r request, l *lease) {
 	if r.Type == "downgrade" {
 		attempt = s.Downgrade
 	} else if r.Shared {
-		call = s.newCall(request{Lock: call.Name, Shared: true, NoRenewal: !call.Renew}, call.holder)
+		call = s.newCall(request{Lock: call.Name, Shared: true, NoRenewal: !call.Renew, caller: call.Caller}, call.holder)
 		attempt = func(ctx context.Context, _ L, c *Call) (L, error) { return s.TryAcquire(ctx, c) }
 	}
 	call.beginAttempt()

@@ -27,6 +27,7 @@ func TestKits(t *testing.T) {
 				"silent validity": silentValidity, "reentrancy": reentrancy, "downgrade": downgrade, "close": closing,
 				"call times": callTimes, "misuse": misuse, "end": end, "channels": channels,
 				"read in write": readInWrite, "cancelled release": cancelledRelease, "loss after release": lossAfterRelease,
+				"retry": retry,
 			} {
 				t.Run(name, func(t *testing.T) { test(t, p) })
 			}
@@ -141,6 +142,37 @@ func polling(t *testing.T, p program) {
 			d.expect(id, protocol.OK)
 		}
 	}
+}
+
+// An acquire that follows one without a grant has the same caller and thread. A holder's are not used again.
+func retry(t *testing.T, p program) {
+	d := p.connect(t, "plain")
+	id := d.try("a")
+	first := d.hook("try ns-a")
+	caller := first.order("caller")
+	first.end("fail timeout")
+	d.expectError(id, "timeout", false)
+
+	for _, step := range []struct {
+		order  string
+		answer protocol.ResponseType
+	}{{"held", protocol.Held}, {"return a", protocol.OK}} {
+		id = d.try("a")
+		h := d.hook("try ns-a").on(first.thread)
+		if got := h.order("caller"); got != caller {
+			t.Errorf("the retry has the caller %q, want %q", got, caller)
+		}
+		h.end(step.order)
+		d.expect(id, step.answer)
+	}
+
+	id = d.try("a")
+	h := d.hook("try ns-a")
+	if h.order("caller") == caller || h.thread == first.thread && h.thread != "0" {
+		t.Error("a new acquire has the caller or the thread of the holder")
+	}
+	h.end("held")
+	d.expect(id, protocol.Held)
 }
 
 // A library that can wait does, and is told of a cancellation.

@@ -22,6 +22,7 @@ import (
 //
 //	keep NAME     remember the call
 //	count         report how many calls are remembered
+//	caller        report the name of the call's caller
 //	lose NAME     report a loss for that call
 //	valid-for     declare a lease of one ttl
 //	valid-since   the same, counted from now
@@ -73,6 +74,8 @@ func (y *toy) obey(ctx context.Context, order, argument string, call *lockproof.
 			count++
 		}
 		return fmt.Sprint(count)
+	case "caller":
+		return call.Caller
 	case "lose":
 		kept, _ := y.calls.Load(argument)
 		kept.(*lockproof.Call).Lost()

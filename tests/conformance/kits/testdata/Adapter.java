@@ -37,6 +37,7 @@ public class Adapter extends Lockproof<String> {
     switch (order) {
       case "keep": calls.put(argument, call); break;
       case "count": return String.valueOf(calls.size());
+      case "caller": return call.caller;
       case "throw": break;
       case "lose": calls.get(argument).lost(); break;
       case "valid-for": call.validFor(env.ttl); break;

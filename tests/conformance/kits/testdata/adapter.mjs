@@ -12,6 +12,7 @@ let env
 const orders = {
   keep: (call, name) => void (calls[name] = call),
   count: () => Object.keys(calls).length,
+  caller: call => call.caller,
   throw: () => new Promise(resolve => setImmediate(() => {
     resolve()
     throw new Error('cut off')

@@ -36,6 +36,8 @@ class Plain(lockproof.Adapter):
             calls[argument] = call
         elif order == "count":
             return str(len(calls))
+        elif order == "caller":
+            return call.caller
         elif order == "lose":
             calls[argument].lost("a reason")
         elif order == "valid-for":
