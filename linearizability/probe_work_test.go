@@ -107,6 +107,11 @@ func TestWork(t *testing.T) {
 		{name: "perhaps released", history: "1 claim 1 3; 1 work 1 2; 1 maybe 2; 0 claim 2.1 3"},
 		{name: "nobody works", history: "0 work 1 2; 0 killed 2", end: 30 * time.Second, want: "c1 stuck violation"},
 		{name: "nobody works during a fault", history: "0 work 1 2; 0 cut 2 29", end: 30 * time.Second},
+		{name: "a former leader leads again", history: "0 start 0; 1 start 1; 0 work 1 2; 0 cut 2 6; 1 work 5 9; 1 killed 9; 0 work 12 30"},
+		{
+			name: "a former leader never leads again", end: 40 * time.Second, want: "c0 stuck violation",
+			history: "0 start 0; 1 start 1; 0 work 1 2; 0 cut 2 6; 1 work 5 9; 1 killed 9",
+		},
 		{name: "work resumes too late", history: "0 work 1 2; 1 work 30 31", want: "c1 stuck violation"},
 		{name: "jobs in turn", work: job, history: "0 work 1; 0 work 5; 1 work 6; 1 work 7; 0 start 8; 0 work 9"},
 		{name: "a job within another", work: job, history: "0 work 1; 1 work 3; 1 work 4; 0 work 8", want: "c0 late-work violation"},

@@ -255,11 +255,11 @@ func TakeoverLimit(m history.Profile, ttl time.Duration) time.Duration {
 // It is twice the longest time that was measured, because the measurement is short.
 func longestUsualGap(w history.Work) time.Duration { return 2 * w.Every.D() }
 
-// longestWorkGap is the longest gap between two units of work across which a replica is assumed to
+// LongestWorkGap is the longest gap between two units of work across which a replica is assumed to
 // have kept the lock. It is normally half the ttl, because in a longer gap the replica could have
 // lost the lock and got it back. But it is at least longestUsualGap, so that a replica that works
 // rarely does not seem to lose the lock between any two units.
-func longestWorkGap(w history.Work, ttl time.Duration) time.Duration {
+func LongestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	if w.Job {
 		// A job takes the lock once, works, and exits, so it has the lock across any gap.
 		return history.Forever

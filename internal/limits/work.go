@@ -23,19 +23,19 @@ type WorkInterval struct {
 	// process's previous unit of work or, if there is none, the time at which the process started.
 	After time.Duration
 	// MayContinue reports that this interval may really be a continuation of the process's previous
-	// interval. The gap between the two is longer than longestWorkGap, but only because the host
+	// interval. The gap between the two is longer than LongestWorkGap, but only because the host
 	// stalled during the gap.
 	MayContinue bool
 }
 
 // WorkIntervals returns the intervals of work in the history h, ordered by their start. A new
 // interval begins when a process first works, and after each gap that is longer than
-// longestWorkGap. The result is nil if h is not the history of a probe.
+// LongestWorkGap. The result is nil if h is not the history of a probe.
 func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	if p.Profile == nil {
 		return nil
 	}
-	longestGap := longestWorkGap(p.Profile.Work, p.TTL)
+	longestGap := LongestWorkGap(p.Profile.Work, p.TTL)
 	last := map[int]time.Duration{} // by client: the time of its latest start or unit of work
 	current := map[int]int{}        // by client: the index of its latest interval since its latest start
 	for _, e := range h {

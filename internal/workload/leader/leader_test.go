@@ -49,6 +49,8 @@ func service(bug, address, lock string) {
 			if reply == "+OK" || err != nil && bug == "fails-open" {
 				until.Store(new(sent.Add(apptest.Lease / 2)))
 				op = "RENEW"
+			} else if err == nil && op == "RENEW" && bug == "retires" {
+				return
 			} else if err == nil {
 				op = "SET"
 			}
@@ -89,6 +91,21 @@ func TestServices(t *testing.T) {
 			checkFolder(t, s)
 		}
 	})
+}
+
+// A correct service passes the same probe in TestServices.
+func TestFormerLeaderMustLeadAgain(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	command := []string{os.Args[0], serviceFlag, "retires", "{address}", "{lock}"}
+	s, err := apptest.Run(t, backend.TCPPrefix+apptest.StartStore(t), subjects.Application{Command: command, Work: "^tick"}, "leader/0/partition")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.CheckKinds(t, s, "leader/interrupted/stuck")
+	if got, want := s.Findings[0].Title, "A partition keeps the former leader from leading again"; got != want {
+		t.Errorf("got the title %q, want %q", got, want)
+	}
 }
 
 // checkFolder checks that the folder of s has a timeline and no secret, and that its history gives the finding again.

@@ -103,6 +103,9 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. " +
 				"If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && s.Client == script.Victim && p.Point.Step == Leader:
+		return cause + " keeps the former leader from leading again",
+			"A replica that has lost the lead must ask for the lock again, or exit so that it is restarted."
 	case s.Kind == verdict.Stuck && p.Point.Step == Leader && r.Outcome.StandbyTookLock:
 		return idle, "A standby got the lock, but did not keep working. " +
 			"It must work or give the lock up. If it has to warm up, let it do that first."

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
@@ -39,10 +40,10 @@ func (g *group) steps() {
 		fallthrough
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
-		g.watch(victim)
+		g.watchSurvivor(victim, contender)
 	case g.probe.Point.Step == Leader:
 		g.disturb(g.lineUp(victim, contender))
-		g.watch(victim)
+		g.watchSurvivor(victim, contender)
 	case g.probe.Point.Step == Standby:
 		standbys := g.lineUp(contender, victim)
 		g.disturb(standbys)
@@ -95,6 +96,34 @@ func (g *group) watch(hit ...*replica.Replica) {
 	g.Wait(timing.Beyond(max(g.lease, m.Takeover.D(), m.RenewEvery.D()) + m.Work.Every.D()))
 	// In the end, some replica must still be working.
 	g.awaitWork(g.Replicas()...)
+}
+
+// watchSurvivor is like watch for the victim. If the victim's process has survived the fault and the
+// contender leads, watchSurvivor then kills the contender, to test that the victim can still lead.
+// Otherwise a victim that never asks for the lock again would look like a standby, although the
+// application stops working once each of its replicas has had such a fault.
+func (g *group) watchSurvivor(victim, contender *replica.Replica) {
+	m := g.probe.Profile
+	healed := g.Now()
+	g.watch(victim)
+	// A process that has exited is replaced by a new one, which is a standby like any other. So the
+	// replicas of a job need no test either.
+	survives := func() bool {
+		return !m.Work.Job && victim.Status().Exits == 0 && faultinfo.Impact(g.probe.Fault) != faulttable.Kills
+	}
+	// If no standby takes over from a dead leader even without a fault, the test would only repeat that.
+	takesOver := m.Takeover > 0 && !m.Permanent
+	if !g.Fired() || !survives() || !takesOver || victim.Status().Progress > contender.Status().Progress {
+		return
+	}
+	// The victim may need its leader for as long as a new standby does.
+	g.Wait(healed + m.Work.Ready.D() - g.Now())
+	// After a shorter gap in its work, the victim would count as having led all the time.
+	g.Wait(victim.Status().Progress + timing.Beyond(limits.LongestWorkGap(m.Work, g.lease)) - g.Now())
+	if survives() {
+		g.Kill(contender)
+		g.awaitWork(victim)
+	}
 }
 
 // replace tests whether standbys that have been through a fault can still take over. It kills the

@@ -183,9 +183,7 @@ func workResumes(p *timeline.Pass) {
 			}
 			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
-				// A symptom must name one client, although all replicas were idle. Name c1, which in a
-				// probe is normally the standby that should have taken over.
-				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: 1, At: at}
+				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: shouldWork(p, at), At: at}
 				events := []int{
 					lastWork,
 					p.LastEvent(0, at, history.OpStart, history.OpExit),
@@ -204,6 +202,19 @@ func workResumes(p *timeline.Pass) {
 		}
 	}
 	check(p.End)
+}
+
+// shouldWork returns the replica to name if none works at the given time. In a probe, that is
+// normally the standby c1. It is c0 if the probe has killed c1 to see whether c0 can work alone.
+func shouldWork(p *timeline.Pass, at time.Duration) (client int) {
+	killed := func(client int) bool {
+		i := p.LastEvent(client, at, history.OpStart, history.OpExit)
+		return i >= 0 && p.Index.Events[i].Op == history.OpExit && p.Index.Events[i].Phase == history.Info
+	}
+	if killed(1) && !killed(0) {
+		return 0
+	}
+	return 1
 }
 
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
