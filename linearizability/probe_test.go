@@ -450,6 +450,12 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-161", ""},
 	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1520-1530; acquire c1 2000-2001 fail Held Try", ""},
 	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
+	// So does the release of a lease that a client got by retrying a failed acquire after the fault.
+	{"fixed; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", "not-freed"},
+	{"fixed; cut! c0 1-5; acquire c0 0-3 info; acquire c0 4-6; release c0 7-10; acquire c1 261-262 fail Held Try", ""},
+	{"fixed; cut! c2 1-2; acquire c2 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
+	{"fixed; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5 shared; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
+	{"fixed; Holders=2; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
 	// So does a canceled release that is repeated, even if that finds no lease.
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 280-281 fail Held Try", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try", "not-freed"},

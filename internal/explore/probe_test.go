@@ -100,6 +100,7 @@ func TestCorrectLocksPass(t *testing.T) {
 		"session":               {toy{renews: true, signals: true, session: true}, nil},
 		"adoption":              {toy{adopts: true}, nil},
 		"adoption, no deadline": {toy{adopts: true, noDeadline: true}, stale},
+		"adoption, renewed":     {toy{adopts: true, repeats: true, renews: true}, nil},
 		"pings":                 {toy{renews: true, pings: true}, nil},
 		"session, no deadline":  {toy{renews: true, signals: true, session: true, noDeadline: true}, stale},
 		"manual":                {toy{manual: true}, nil},
@@ -144,7 +145,7 @@ func showing(kind string) []string {
 	case "release":
 		return []string{"release/1/reset-request", "release/2/delay-request", "hold/0/partition/l"}
 	case "second-fault":
-		return []string{"hold/2/delay-reply/brief/then/1/partition/tries"}
+		return []string{"hold/2/delay-reply/brief/then/0/partition/tries"}
 	default:
 		return []string{"hold/0/partition", "hold/0/partition/l", "release/2/lose-reply", script.Crashed}
 	}
@@ -165,7 +166,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{renews: true, neverSignals: true}, "renewal/any/never-told", ""},
 		{toy{renews: true, renewalFromReply: true}, "second-fault/interrupted/two-holders", "hold/2/pause"}, // it shrinks to one fault
-		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/1/partition/tries"},
+		{toy{renews: true, wallClock: true}, "second-fault/interrupted/two-holders", "hold/0/clock-behind/then/0/partition/tries"},
 		{toy{releaseNothing: true}, "A.acquire/no-fault/not-freed", ""},
 		{toy{leaseFromFirstTry: true}, "lock/any/expired-grant", ""},
 		{toy{renews: true, noDeadline: true, signals: true, renewalRecreates: true}, "renewal/any/never-told", ""},
@@ -181,6 +182,10 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{errorIsSuccess: true, noDeadline: true}, "acquire/interrupted/two-holders", ""},
 		{toy{adopts: true, adoptionOnlyReads: true}, "acquire/interrupted/two-holders", "acquire/1/reset-reply/retries"},
 		{toy{adopts: true, adoptionOnlyReads: true, noDeadline: true}, "acquire/interrupted/two-holders", "acquire/1/reset-reply/retries"},
+		{toy{renews: true, adopts: true, adoptionOnlyReads: true}, "second-fault/interrupted/two-holders", "acquire/1/lose-reply/retries/then/0/partition/tries"},
+		{toy{renews: true, adopts: true, repeats: true, adoptionOnlyReads: true}, "second-fault/interrupted/two-holders", "acquire/1/delay-reply/then/0/partition/tries"},
+		{toy{adopts: true, adoptionCounts: true}, "A.release/after-fault/not-freed", "acquire/1/lose-reply/retries/A.release"},
+		{toy{renews: true, adopts: true, adoptionCounts: true}, "A.release/after-fault/not-freed", "acquire/1/lose-reply/retries/A.release"},
 		{toy{reentrant: true, innerReleaseFrees: true}, "A.acquire+A.reenter/no-fault/two-holders", ""},
 		{toy{renews: true, noDeadline: true, renewsOnce: true}, "A.acquire/no-fault/two-holders", ""},
 		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},

@@ -27,6 +27,7 @@ type toy struct {
 	pings                                                   bool // a client reads an unrelated key now and then
 	retries                                                 bool // with renews: a renewal is sent three times, as after conflicts on a slow host
 	adopts                                                  bool // after a failed acquire, the next one takes over the record that it may have left
+	repeats                                                 bool // with adopts: an acquire whose write has failed makes the next attempt itself
 	// refusals, if set, counts the refused writes of all clients. A holder then renews after each.
 	refusals *atomic.Int64
 	// Bugs:
@@ -70,6 +71,7 @@ type toy struct {
 	failsIfOwn         bool                  // an acquire fails with an error if its client holds the lock
 	freesAfterFailure  bool                  // with failsIfOwn: the next acquire of another lock then frees that one
 	adoptionOnlyReads  bool                  // with adopts: the record keeps its old expiry
+	adoptionCounts     bool                  // with adopts: it counts as a reentry, so the release leaves the record to expire
 	cleansUpInAcquire  bool                  // after a failed release, the next acquire reads the record and then removes it
 	reentryWaits       bool                  // with reentrant: a reentry is an ordinary acquire
 	close              func(*toyLease) error // if set, a client can be closed, and does this with its latest lease
@@ -132,6 +134,7 @@ type toyLease struct {
 	depth   atomic.Int32 // inner leases
 	stop    func()       // stops the renewals
 	fragile bool
+	adopted bool
 	wake    *lock.Revision // only with wakeUpIsHandOff
 
 	mu    sync.Mutex
@@ -245,6 +248,8 @@ func (c *toyClient) Acquire(ctx context.Context, name string, o subject.Options)
 			}
 			l.grant(began)
 			return l.withOptions(), nil
+		case !conflict && c.repeats && ctx.Err() == nil && !c.broken.Swap(true):
+			continue
 		case !conflict:
 			if c.broken.Store(true); c.renewsAfterCancel && ctx.Err() != nil {
 				l.grant(began)
@@ -299,7 +304,9 @@ func (l *toyLease) create(ctx context.Context) error {
 	}
 	_, err := c.env.Store.CompareAndSwap(ctx, l.name, expired, l.value)
 	switch {
-	case !c.adopts || err == nil:
+	case !c.adopts:
+	case err == nil:
+		c.orphan.CompareAndSwap(l, nil) // with repeats
 	case errors.Is(err, lock.ErrConflict):
 		return l.adopt()
 	default:
@@ -330,6 +337,7 @@ func (l *toyLease) adopt() error {
 	if errors.Is(err, lock.ErrLost) {
 		return lock.ErrConflict
 	}
+	l.adopted = err == nil
 	return err
 }
 
@@ -530,7 +538,7 @@ func (l *toyLease) Release(ctx context.Context) error {
 	}
 	err := l.ifOurs(func(ctx context.Context, r lock.Record) error {
 		switch {
-		case c.releaseNothing:
+		case c.releaseNothing, c.adoptionCounts && l.adopted:
 			return nil
 		case c.readThenRemove:
 			return c.env.Store.Remove(ctx, l.name)

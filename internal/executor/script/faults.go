@@ -44,7 +44,8 @@ const (
 	Overlaps Reaction = "overlaps"
 	// Retries means that the victim tries the lock again after its call has failed. For example, an
 	// acquire writes its record, but fails because the reply is lost. The try comes before that
-	// record expires, and so tests what the library does when it finds its own record.
+	// record expires, and so tests what the library does when it finds its own record. If the probe
+	// has a continuation, that follows directly on the try.
 	Retries Reaction = "retries"
 	// Cancels means that the victim cancels its call while the fault delays a request or a reply. The
 	// fault ends when the call returns. If the call ignores the cancellation, the fault ends after a
@@ -115,6 +116,13 @@ var (
 		fault.ResetReply:   {Stays, Retries},
 		fault.RetryReply:   {},
 	}
+	// inAcquires replaces some entries of inCalls for the requests of an acquire, which is retried
+	// after more kinds of failure than other calls. An error may leave a record behind too, if an
+	// earlier request of the acquire has written one.
+	inAcquires = map[fault.Effect][]Reaction{
+		fault.LoseReply:  {Stays, Retries},
+		fault.ErrorReply: {Stays, Retries},
+	}
 
 	// inSteps is for faults that begin at the start of a step, and not at a request. It maps an
 	// effect and the name of a step to the reactions. If an effect has an entry here, the entry
@@ -128,7 +136,7 @@ var (
 		fault.StoreFailover: {StepHold: {Stays}},
 		fault.StoreClock:    {StepHold: {Stays}},
 		fault.StoreRestart:  {StepHold: {Stays, Long}, StepWaiting: {Long}},
-		fault.ReplicaLag:    {StepAcquire: {Stays}},
+		fault.ReplicaLag:    {StepAcquire: {Stays, Retries}},
 		fault.LostWrite:     {StepAcquire: {Stays}},
 	}
 )
@@ -147,7 +155,7 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 		for _, info := range probedEffects() {
 			for _, r := range s.reactions(info, at.Nth > 0) {
 				f := aim(info, at, r)
-				for _, f.Amount = range amounts(info, period) {
+				for _, f.Amount = range amounts(info, r, period) {
 					if !yield(f, r) {
 						return
 					}
@@ -186,6 +194,8 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 		requests = inRenewals
 	}
 	switch {
+	case atRequest && s.Call == Acquiring && inAcquires[effect] != nil:
+		return inAcquires[effect]
 	case atRequest && requests[effect] != nil:
 		return requests[effect]
 	case atRequest && (info.OnMessage() || info.Moments != nil):
@@ -227,15 +237,17 @@ func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 	return f
 }
 
-// amounts returns the sizes in which an effect is probed, as values of fault.Fault.Amount. An
-// effect that needs no amount is probed once, with 0.
-func amounts(info faulttable.Info, period time.Duration) []int64 {
+// amounts returns the sizes in which an effect is probed with the reaction r, as values of
+// fault.Fault.Amount. An effect that needs no amount is probed once, with 0.
+func amounts(info faulttable.Info, r Reaction, period time.Duration) []int64 {
 	switch {
 	case fault.Effect(info.Name) == fault.ClockOffset:
 		shift := int64(timing.LibraryClockShift(period))
 		return []int64{shift, -shift}
 	case info.MinAmount == 0:
 		return []int64{0}
+	case fault.Effect(info.Name) == fault.ReplicaLag && r == Retries:
+		return []int64{min(int64(timing.LagBeforeRetry(period)), info.MaxAmount)}
 	case info.Unit == faulttable.Nanoseconds:
 		return []int64{min(int64(timing.StoreShift(period)), info.MaxAmount)}
 	}

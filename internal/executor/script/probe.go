@@ -28,8 +28,8 @@ type Probe struct {
 	// "Then" is the name of the continuation, a Sequence whose calls are made after the first fault
 	// has ended. It is empty if the probe has no continuation.
 	Then string `json:"then,omitempty"`
-	// Second is the second fault, or zero. It usually hits a request that the victim sends only
-	// because of the first fault, such as a retry.
+	// Second is the second fault, or zero. It either hits a request that the victim sends only because
+	// of the first fault, such as a retry, or is CutOff.
 	Second Second `json:"second,omitzero"`
 	// Strict makes the checker report as a violation what would otherwise be a limitation or a
 	// warning.
@@ -39,12 +39,12 @@ type Probe struct {
 	Profile history.Profile `json:"profile,omitzero"`
 }
 
-// Second describes the second fault of a probe. Both faults are armed at the same time, but the
-// second fires at a later request.
+// Second describes the second fault of a probe. Unless it is CutOff, both faults are armed at the
+// same time, and the second fires at a later request.
 type Second struct {
-	// Index is a number for the probe's name, and says which request the second fault hits. The first
-	// fault may make the victim send additional requests, such as retries. Some of those are chosen
-	// for a second fault, and are numbered from 1.
+	// Index identifies, in the name of the probe, the request that the second fault hits. The first
+	// fault may make the victim send additional requests, such as retries. Those that are probed
+	// are numbered from 1, and Index is such a number. It is 0 in CutOff.
 	Index int `json:"index"`
 	// Fault is the second fault itself. Fault.Trigger selects the request at which it fires; Index
 	// plays no part in that. Like the trigger of the first fault, this trigger counts requests from
@@ -53,6 +53,15 @@ type Second struct {
 	// Reaction is what the clients do while the second fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
 }
+
+// CutOff is the second fault that cuts the victim off from the store once the victim has got over
+// the first fault, and before its next renewal.
+//
+// The first fault may have made the victim miscalculate the end of its lease. For example, an
+// acquire of c0 loses its reply. c0 tries again, finds its own record, and counts a whole lease from
+// then, although the record is older. That does no harm if the next renewal succeeds. Without that
+// renewal, c1 gets the lock while c0 still believes that it is the holder.
+var CutOff = Second{Fault: fault.Fault{Effect: fault.Partition, Target: Victim}, Reaction: Tries}
 
 // Point is the place in a script at which a fault begins: a request of the victim, or the start of
 // a step.
@@ -151,8 +160,8 @@ func (p Probe) Validate() error {
 		return fmt.Errorf("unknown script %q", p.Then)
 	case !p.HasFault() && (p.Then != "" || p.HasSecond()):
 		return errors.New("a continuation or a second fault needs a first fault")
-	case p.HasSecond() && p.Second.Index == 0:
-		return errors.New("a second fault must be at a request")
+	case p.HasSecond() && p.Second.Index == 0 && p.Second != CutOff:
+		return errors.New("a second fault must be at a request, or cut the victim off")
 	}
 	return errors.Join(
 		validateFault(p.Fault, p.Point.Index, p.Reaction),

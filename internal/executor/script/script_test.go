@@ -327,6 +327,7 @@ func TestProbeNamesAndErrors(t *testing.T) {
 		{Script: s, Point: at, Fault: late, Reaction: Leaves}:                 "acquire/1/delay-request/leaves",
 		{Script: s, Point: at, Fault: late, Then: "A.release+B.try"}:          "acquire/1/delay-request/A.release+B.try",
 		{Script: s, Point: at, Fault: late, Second: Second{2, late, Cancels}}: "acquire/1/delay-request/then/2/delay-request/cancels",
+		{Script: s, Point: at, Fault: late, Second: CutOff}:                   "acquire/1/delay-request/then/0/partition/tries",
 
 		{Script: "none"}:                              `unknown script "none"`,
 		{Script: s, Point: at}:                        `there is no fault "" at request 1`,
@@ -339,7 +340,7 @@ func TestProbeNamesAndErrors(t *testing.T) {
 		{Script: s, Point: at, Fault: late, Reaction: "hesitates"}:            `unknown reaction "hesitates"`,
 		{Script: s, Point: at, Fault: late, Then: "A.lock"}:                   `unknown script "A.lock"`,
 		{Script: s, Point: at, Fault: late, Second: Second{1, behind, Stays}}: `there is no fault "clock-offset" at request 1`,
-		{Script: s, Point: at, Fault: late, Second: Second{0, behind, Stays}}: "a second fault must be at a request",
+		{Script: s, Point: at, Fault: late, Second: Second{0, behind, Stays}}: "a second fault must be at a request, or cut the victim off",
 		{Script: s, Profile: negative}:                                        negative.Validate().Error(),
 	} {
 		got := p.Name()

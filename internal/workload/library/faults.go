@@ -18,7 +18,9 @@ func (p *player) faultStep(name string, body func()) {
 	p.step(name, func() {
 		p.stage = arming
 		p.inFaultStep = true
-		p.arm(&p.second)
+		if p.second.AtRequest() {
+			p.arm(&p.second)
+		}
 		p.arm(&p.first)
 		body()
 		if p.fault.armed() {

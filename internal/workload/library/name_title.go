@@ -50,6 +50,8 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 		return words.Title
 	case m.Trigger == workload.NoFault:
 		cause = cmp.Or(p.FindScript().Title, causeIn(p.Calls()))
+	case m.Trigger == workload.AfterFault && p.Reaction == script.Retries:
+		cause = "a retry after " + cause
 	case m.Trigger == workload.AfterFault:
 		cause = cmp.Or(causeIn(p.Continuation()), "a call") + " after " + cause
 	case m.Call == secondCall:

@@ -57,10 +57,18 @@ type planner struct {
 	// at them already. A key is the name of an operation, such as "SET", or a text such as "retry of
 	// SET in acquire".
 	covered map[string]bool
+	// The field "survived" has the survivals for which planSurvivors has planned follow-ups.
+	survived map[survival]bool
 }
 
 func newPlanner(e *workload.Exploration) *planner {
-	return &planner{Exploration: e, scriptOf: map[string]string{}, continued: map[outcome]bool{}, covered: map[string]bool{}}
+	return &planner{
+		Exploration: e,
+		scriptOf:    map[string]string{},
+		continued:   map[outcome]bool{},
+		covered:     map[string]bool{},
+		survived:    map[survival]bool{},
+	}
 }
 
 // Explore measures the lock, and plans and runs its probes.
@@ -101,6 +109,7 @@ func (e *planner) explore(ctx context.Context) error {
 	// because the host stalled, and the probe then gets no follow-ups in the first round. RunAll
 	// repeats such a probe, so it can get them in the second.
 	for range 2 {
+		e.planSurvivors()
 		e.planSecondFaults()
 		e.planContinuations(false)
 		if err := e.RunAll(ctx); err != nil {

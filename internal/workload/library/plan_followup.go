@@ -28,22 +28,24 @@ func mayBeFollowed(p script.Probe) bool {
 	return single && p.Reaction != script.Overlaps && !needsOwn(p)
 }
 
-// followsUp reports whether the probe x may be a parent. It must be selected by the user, and
-// accepted by mayBeFollowed. It must also have run without a violation, because its follow-ups would
-// only repeat that violation.
-func followsUp(x workload.Planned) bool {
-	withstood := x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation)
-	return withstood && !x.Optional() && mayBeFollowed(x.Probe())
+// withstood reports whether the probe x was selected by the user, and has run without a violation.
+// Only such a probe may be a parent, because follow-ups would only repeat a violation.
+func withstood(x workload.Planned) bool {
+	return !x.Optional() && (x.Is(executor.ProbeOK) || x.Is(executor.ProbeWarning) || x.Is(executor.ProbeLimitation))
 }
+
+// retries reports whether the victim of x retries its call after the fault.
+func retries(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
 
 // The method parents returns the probes from which follow-ups are derived. The order matters: if
 // several parents leave the clients in the same state, or make the victim send the same kind of
 // request, only the first of them gets the follow-ups for that state or request.
 func (e *planner) parents() []workload.Planned {
-	all := e.Where(func(x workload.Planned) bool { return followsUp(x) && !e.passedByChance(x.Probe()) })
+	all := e.Where(func(x workload.Planned) bool {
+		return withstood(x) && mayBeFollowed(x.Probe()) && !e.passedByChance(x.Probe())
+	})
 	// Put the probes in which the victim retries its call last, because the retry may have cleared
 	// what the fault left behind.
-	retries := func(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
 	last := where(all, retries)
 	return append(slices.DeleteFunc(all, retries), last...)
 }
@@ -84,7 +86,8 @@ func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
 		s := x.Result().Outcome.Situation
-		if s == nil {
+		// After a retry, a continuation would begin in another situation than s; see script.Retries.
+		if s == nil || retries(x) {
 			continue
 		}
 		lost := slices.ContainsFunc(x.Result().Requests, func(q wire.Request) bool { return q.Fault != "" && q.Delivered == 0 })
@@ -103,16 +106,13 @@ func (e *planner) planContinuations(all bool) {
 	}
 }
 
-// planSecondFaults plans the probes with two faults. Apart from the probes of cutsAfterMiscount, the
-// second fault is aimed at a request that the victim sends only because of the first fault. For
-// example, the reply to an acquire is lost, and the victim then sends a DEL to clean up.
+// planSecondFaults plans the probes whose second fault is aimed at a request that the victim sends
+// only because of the first fault. For example, the reply to an acquire is lost, and the victim then
+// sends a DEL to clean up.
 //
 // A request counts as caused by the first fault if it is a retry, or if its operation (here DEL)
 // occurs in no sample.
 func (e *planner) planSecondFaults() {
-	for _, p := range where(e.cutsAfterMiscount(), e.selectsFollowUp) {
-		e.Add(p)
-	}
 	for _, r := range e.samples {
 		for _, q := range r.Requests {
 			e.covered[q.Op] = true
@@ -171,30 +171,65 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	}
 }
 
-// cutsAfterMiscount returns probes with two faults. The first fault can make a holder miscalculate
-// when its lease ends: it is a slow reply to a renewal, or a clock that is set back. The second
-// fault is a partition, which cuts the holder off from the server.
+// A survival is a fault after which the victim had the lock, and the step in which that fault began.
+// Parents with the same survival are expected to leave the victim with the same kind of lease.
+type survival struct {
+	step string
+	fault.Fault
+	// brief is set if the fault ended before a request timed out. The victim then got the delayed
+	// reply, and did not repeat the request.
+	brief bool
+}
+
+// planSurvivors plans the follow-ups of the probes in which the victim had the lock after the fault,
+// either still or after a retry. Such a lease may be flawed in ways that do not show while it is
+// held. So the follow-ups end the lease in each of the two possible ways:
 //
-// For example, the reply to a renewal of c0 is slow. A faulty library counts the ttl from the reply,
-// so c0 believes in its lease for longer than the server keeps it. That does no harm if the next
-// renewal succeeds. The partition stops that renewal, so c1 gets the lock while c0 still believes
-// that it is the holder.
-func (e *planner) cutsAfterMiscount() (probes []script.Probe) {
-	for _, x := range e.Plan() {
-		slow := x.Probe()
-		if slow.Point.Step != script.StepHold || slow.Reaction != script.Brief || slow.IsFollowUp() {
+//   - If the lease is renewed, the victim is cut off, and must stop relying on the lease before it
+//     expires; see script.CutOff. A fixed lease has expired in the parent already.
+//   - If the victim has retried its acquire, it releases at once, and the lock must be free. For
+//     example, an acquire of c0 fails but leaves its record. A reentrant lock takes the retry for a
+//     reentry, and is still held after the release.
+//
+// Of several parents with the same survival, only the first gets these follow-ups.
+func (e *planner) planSurvivors() {
+	parents := e.Where(func(x workload.Planned) bool { return withstood(x) && maySurvive(x.Probe()) })
+	// Put the probes with a retry first, because they get both follow-ups.
+	first := where(parents, retries)
+	for _, x := range append(first, slices.DeleteFunc(parents, retries)...) {
+		p := x.Probe()
+		left := x.Result().Outcome.Situation
+		s := survival{p.FindStep().Name, p.Fault, p.Reaction == script.Brief}
+		if left == nil || e.survived[s] {
 			continue
 		}
-		cut := func(index, nth int) script.Second {
-			at := fault.Trigger{Op: slow.Fault.Op, Moment: fault.Sent, Nth: nth}
-			return script.Second{Index: index, Fault: fault.Fault{Effect: fault.Partition, Trigger: at}, Reaction: script.Tries}
+		kept := left.Victim.State == script.LeaseHolding
+		expired := left.Victim.State == script.LeaseStale && !e.Profile.Renewed
+		if !kept && !expired {
+			continue
 		}
-		clock := e.Find("hold/0/clock-behind").Probe()
-		slow.Second = cut(1, slow.Fault.Nth+1) // cut off at the renewal after the slow reply
-		clock.Second = cut(slow.Point.Index, slow.Fault.Nth)
-		probes = append(probes, slow, clock)
+		e.survived[s] = true
+		cut, released := p, p
+		cut.Second = script.CutOff
+		released.Then = script.A.String() + "." + script.VerbRelease
+		if e.Profile.Renewed && e.selectsFollowUp(cut) {
+			e.Add(cut)
+		}
+		if retries(x) && p.FindStep().Call == script.Acquiring && e.selectsFollowUp(released) {
+			e.Add(released)
+		}
 	}
-	return probes
+}
+
+// maySurvive reports whether p is the sort of probe that planSurvivors follows up. Such a probe has
+// one fault, and a reaction that leaves the victim's call or lease alone.
+func maySurvive(p script.Probe) bool {
+	if !p.HasFault() || p.IsFollowUp() {
+		return false
+	}
+	// Probes that disturb the server run one at a time, so they are followed up only after a retry.
+	leftAlone := (p.Reaction == script.Stays || p.Reaction == script.Brief) && !disturbsServer(p)
+	return leftAlone || p.Reaction == script.Retries
 }
 
 // The constant batch is how many scripts spendBudget plans at a time. There are too many long

@@ -95,10 +95,9 @@ func (p *player) play() {
 		p.noteSituation()
 		p.recoverWith(p.probe.Continuation())
 	}
-	// The reaction normally ends the first fault, but not if the player has halted before that. So
-	// end the fault here, unless it is a wrong clock. The clock must stay wrong during the second
-	// fault, which tests whether that clock makes the holder miscalculate the end of its lease; see
-	// cutsAfterMiscount.
+	// End the first fault, unless it is a wrong clock. The clock must stay wrong during the second
+	// fault, because that fault tests whether the wrong clock makes the holder miscalculate the end
+	// of its lease; see script.CutOff.
 	if faultinfo.Impact(p.first.Fault) != faulttable.Skews {
 		p.endFault(&p.first)
 	}

@@ -76,10 +76,11 @@ func (p *player) takeOver() {
 }
 
 // contend lets the contender acquire the lock during a fault that holds the victim up, and then
-// ends the fault.
+// ends the fault. If the victim is to be cut off, that happens in place of the contender's acquire.
 func (p *player) contend() {
 	// End the contender's acquires from the script, and begin a new one.
 	p.release(p.of[contender]...)
+	p.cutOff()
 	rival := p.startAs(script.B, blocking)
 	p.awaitTakeover(rival)
 	// A delayed request is meant to arrive while another client holds the lock. But the victim may
@@ -224,21 +225,43 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry plays the reaction Retries. If all the victim's acquires have ended, for example with an
-// error, the victim tries the lock again. The rest is as in contend.
+// retry plays the reaction Retries. It lets the victim's call come to an end, and ends the fault. If
+// the victim is then left without the lock, for example after an error, it tries the lock again as
+// the same caller. The rest is as in contend, unless the probe has a continuation.
 //
 // For example, an acquire of c0 writes its record, but fails because the reply is lost. c0 tries
 // again, finds its own record, and counts that as a grant. The library must then renew the record.
 // Otherwise the record expires before the new lease should end, and c1 gets the lock too early.
 func (p *player) retry() {
-	p.settle()
+	p.wait(timing.Outcome(p.Lease), p.callsSettled)
 	p.release(p.of[contender]...)
+	// A call that has no timeout returns only now, because the end of the fault resets its connection.
+	p.heal()
+	p.wait(p.brief(), p.callsSettled)
+	keeps := p.probe.Then == ""
 	if !some(open, p.of[victim]) {
-		// Let the old record age, so that its expiry is clearly earlier than that of a new lease.
-		p.sleep(time.Duration(p.fault.firedAt.Load()) + timing.RetryAge(p.Lease) - p.Now())
+		if keeps {
+			// Let the old record age, so that its expiry is clearly earlier than that of a new lease.
+			p.sleep(time.Duration(p.fault.firedAt.Load()) + timing.RetryAge(p.Lease) - p.Now())
+		}
 		p.finish(p.startAs(script.A, subject.Options{Try: true, Shared: shared(p.holders[script.A])}))
 	}
-	p.contend()
+	if keeps {
+		p.contend()
+	}
+}
+
+// cutOff begins the probe's second fault if that is script.CutOff, which halts the player. It first
+// waits until the victim has got over the first fault, because a library may miscalculate its lease
+// only when it repeats the request that the fault has hit.
+func (p *player) cutOff() {
+	if p.probe.Second != script.CutOff {
+		return
+	}
+	p.repeat(p.countdown(timing.Outcome(p.Lease)), p.rests, func() { p.sleep(timing.Rest(p.Lease)) })
+	if !p.halted() {
+		p.arm(&p.second)
+	}
 }
 
 // interrupt cancels the victim's calls that are in progress, and does not wait for them to return.

@@ -222,16 +222,32 @@ func (p *player) silent() bool {
 
 // settled reports whether the victim has finished reacting to the fault.
 func (p *player) settled() bool {
+	// p.cold is set if the victim has crashed and its new process has made no call yet. That process
+	// has nothing to react to.
+	return p.cold || p.callsSettled() && !slices.ContainsFunc(p.requests(victim, p.began), heldBack)
+}
+
+// callsSettled reports whether each call of the victim has returned, or has gone back to polling.
+func (p *player) callsSettled() bool {
 	// The variable "since" is the time of the event to which the victim is reacting: the end of the
 	// fault if it has ended, and otherwise its start.
 	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
-	// The victim has not settled while one of its calls is in progress. The exception is an acquire
-	// that has repeated a request since that event. Such an acquire is polling as usual, and may go on
-	// doing so for as long as the lock is held.
+	// An acquire that has repeated a request since that event is polling as usual, and may go on doing
+	// so for as long as the lock is held.
 	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
-	// The victim has also not settled while a request that the fault hit has no reply.
-	inFlight := func(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
-	// p.cold is set if the victim has crashed and its new process has made no call yet. That process
-	// has nothing to react to.
-	return p.cold || !some(pending, p.of[victim]) && !slices.ContainsFunc(p.requests(victim, p.began), inFlight)
+	return !some(pending, p.of[victim])
+}
+
+// heldBack reports whether a fault has hit the request, and no reply has come yet.
+func heldBack(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
+
+// rests reports whether the victim has no call in progress, and is between two renewals.
+func (p *player) rests() bool {
+	var last wire.Request
+	if sent := p.requests(victim, p.began); len(sent) > 0 {
+		last = sent[len(sent)-1]
+	}
+	// A reply that the fault has delayed reaches the victim only after the fault has ended.
+	quiet := p.Now()-max(last.Sent, last.Answered, p.fault.healedAt) >= timing.Rest(p.Lease)
+	return quiet && !heldBack(last) && !some(busy, p.of[victim])
 }

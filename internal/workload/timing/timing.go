@@ -49,6 +49,12 @@ func BriefFault(lease time.Duration) time.Duration { return lease / 8 }
 // It is more than a whole lease, so that even a lease that has just been renewed is affected.
 func StoreShift(period time.Duration) time.Duration { return 2 * period }
 
+// LagBeforeRetry replaces StoreShift as the lag of the store's copy if the victim is to retry its
+// acquire. The lag is more than the default timeout of a request, so an acquire that waits for the
+// copy fails. The lag is less than a lease, so the record of that acquire is still there when the copy
+// has caught up.
+func LagBeforeRetry(period time.Duration) time.Duration { return period / 2 }
+
 // LibraryClockShift is how far the clock of a library's client is set wrong. The shift is longer than
 // any wait of a script. It is so large because a library may tolerate a clock error in proportion to
 // its lease, and a shift within that tolerance would show nothing.
@@ -140,6 +146,15 @@ func Cancel(lease time.Duration) time.Duration { return lease / 3 }
 // EarlyCancel is like Cancel, but so short that the fault ends, and the delayed request or reply
 // arrives, well before the request times out.
 func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 4 }
+
+// Outcome limits the wait for the victim to get over a fault that has hit one of its calls. The limit
+// leaves time for a slow timeout, but ends before a record that the call has written expires.
+func Outcome(lease time.Duration) time.Duration { return 2 * lease / 3 }
+
+// Rest is how long the victim must have sent and received nothing to be taken to have got over a
+// fault. It is longer than the time between two requests of one renewal, and much shorter than the
+// time between two renewals.
+func Rest(lease time.Duration) time.Duration { return lease / 25 }
 
 // ---- Libraries: the age of a lease ----
 

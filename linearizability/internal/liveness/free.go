@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
@@ -84,11 +85,11 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// comments below call a hold, call or fault "recent" if it lasted until "expired" or later, even
 	// if that was long before "at".
 	expired := since - p.Expiry
-	// repeatedAt has, by client, the time at which the client repeated a release that had been
-	// canceled. For example, the script cancels a release by c0, which fails, and so c0 calls release
-	// again. That second call removes whatever c0 has left in the store. So the calls and faults of
-	// c0 before that time no longer matter.
-	repeatedAt := map[int]time.Duration{}
+	// clearedAt has, by client, the start of a call that must have removed whatever the client had left
+	// in the store, so that its earlier calls and faults no longer matter. There are two such calls:
+	//   - A release is canceled and fails, and the client calls release again.
+	//   - An acquire fails, and the client retries it, is granted the lock, and releases it.
+	clearedAt := map[int]time.Duration{}
 
 	// A recent hold that was not definitely released may have left its lease in the store, unless
 	// another client has taken the lock over since.
@@ -101,7 +102,9 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 			return notAtAll, 0
 		}
 		if first != last && first.Canceled != index.Never {
-			repeatedAt[h.Client] = last.From
+			clearedAt[h.Client] = last.From
+		} else if retriesAfterFaults(p, h) {
+			clearedAt[h.Client] = h.Acquire.From
 		}
 		since = max(since, last.To)
 	}
@@ -110,7 +113,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// release, which the loop above has judged already. It may fail just because the lease is gone.
 	inDoubt := slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
 		unknown := k.Failed() && k.To <= at || k.Canceled < at
-		recent := k.Lock == lock && k.To > max(expired, repeatedAt[k.Client])
+		recent := k.Lock == lock && k.To > max(expired, clearedAt[k.Client])
 		return unknown && recent && k.Op != history.OpRepeat && closeOf(p, k) == nil
 	})
 	how = cleanly
@@ -122,8 +125,13 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 	// A recent fault may have left a lease behind even if no call failed.
 	for _, f := range p.Faults {
+		over := p.WithRecovery(f).To
+		if f.Effect == fault.ReplicaLag {
+			// A lag breaks no connection, and ends only when the replica has caught up.
+			over = f.To
+		}
 		switch {
-		case f.From > at || p.WithRecovery(f).To <= max(expired, repeatedAt[max(0, f.Target)]):
+		case f.From > at || over <= max(expired, clearedAt[max(0, f.Target)]):
 			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
@@ -135,6 +143,21 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, f.To)
 	}
 	return how, since
+}
+
+// retriesAfterFaults reports whether the acquire of h was the retry of an acquire that had failed
+// with an error, and began after all faults had healed. The grant must also prove that no other lease
+// was left in the store, so h must be the exclusive hold of a lock with one permit.
+func retriesAfterFaults(p *timeline.Pass, h *index.Hold) bool {
+	if _, healed := p.FaultScope(h.Client, h.Acquire.From); healed > h.Acquire.From || h.Mode == history.Shared || p.Permits() > 1 {
+		return false
+	}
+	for _, k := range slices.Backward(p.Calls) {
+		if k.Client == h.Client && k.Lock == h.Lock && k.From < h.Acquire.From {
+			return k.Op == history.OpAcquire && k.Failed() && k.Canceled == index.Never && k.To <= h.Acquire.From
+		}
+	}
+	return false
 }
 
 // releaseCalls returns two of the calls that tried to release h. There may be several, because the
