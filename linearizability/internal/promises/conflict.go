@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -42,23 +43,23 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
 	// Check the same holds again, ignoring fencing tokens. If that finds no conflict, the order of
-	// the tokens is to blame, and the message says so. A check that gives up with an error also
-	// counts as finding none.
-	withoutTokens, _ := model.Conflict(x.pass.Context, model.Lease{}, conflict)
+	// the tokens is to blame, and the message says so. If the check gives up, the conflict stands,
+	// but its cause is unknown.
+	withoutTokens, err := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:
 		property.Detail += ", and the responses about this grant contradict each other: " + contradiction(g)
-	case withoutTokens == nil:
+	case err == nil && withoutTokens == nil:
 		property.Detail += fmt.Sprintf(" with token %d, and c%d with token %d at %s (grant %d): no order allows both",
 			g.Token, other.Client, other.Token, index.Text(other.Acquire.To), other.ID)
-	case len(conflict) == 2:
+	case err == nil && len(conflict) == 2:
 		property.Detail += fmt.Sprintf(", but c%d still held it (grant %d): %s", other.Client, other.ID, whyStillHeld(other, p))
 		// Size is the overlap: for how long the other grant must have lasted after g was granted. A
 		// grant that never expires may have no end, so the count has a limit. That limit is the later
 		// of two times: the end of the run, and one ttl after the other grant was last extended.
 		property.Size = int64(max(0, min(before.End.From, max(x.End, other.Extended+p.TTL))-g.Acquire.To))
 	default:
-		property.Detail += fmt.Sprintf(", which contradicts the responses about %d other grants", len(conflict)-1)
+		property.Detail += fmt.Sprintf(", which contradicts the responses about %s", humanize.Counted(len(conflict)-1, "other grant"))
 	}
 	return property
 }
