@@ -32,6 +32,11 @@ const (
 // third to spare. The checker, the workloads and package explore all use this threshold.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
+// StallInMeasurement is how much of a measured time may consist of stalls. Stalls may thus double the
+// limits that follow from that time, or add one lease to it. A stricter bound would reject programs
+// that keep the host busy by themselves while they start.
+func StallInMeasurement(measured, lease time.Duration) time.Duration { return max(measured/2, lease) }
+
 // RequestHeadroom is how long the host may stall during a request without making the request time
 // out. It is half the timeout, on the assumption that a healthy server replies within the other
 // half.

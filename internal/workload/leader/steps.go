@@ -93,7 +93,8 @@ func (g *group) watch(hit ...*replica.Replica) {
 	}
 	g.Until(g.WorkLimit(), func() bool { return !slices.ContainsFunc(hit, away) })
 	// Leave time for a takeover, and for the former leader to notice that it has lost the lock.
-	g.Wait(timing.Beyond(max(g.lease, m.Takeover.D(), m.RenewEvery.D()) + m.Work.Every.D()))
+	// Use Until, whose limit leaves out stalls, because a replica that cannot run shows no mistake.
+	g.Until(timing.Beyond(max(g.lease, m.Takeover.D(), m.RenewEvery.D())+m.Work.Every.D()), func() bool { return false })
 	// In the end, some replica must still be working.
 	g.awaitWork(g.Replicas()...)
 }

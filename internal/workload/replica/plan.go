@@ -118,7 +118,7 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 		}
 		return r, err
 	}
-	if _, e.crash, err = Measure(ctx, play, e.Scenario, e.Strict, measureCrash); err != nil {
+	if _, e.crash, err = Measure(ctx, e.repeatingCalm(ctx, play), e.Scenario, e.Strict, e.repeatingCrash(measureCrash)); err != nil {
 		if e.Calm != nil {
 			e.adoptCalm() // its violations count in spite of the error
 		}

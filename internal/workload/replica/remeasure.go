@@ -1,0 +1,85 @@
+package replica
+
+// This file keeps stalls of the host out of an application's profile. The checker's time limits and the
+// waits of the probes follow from the profile. So a time that a stall has inflated makes every later
+// probe more lenient, even if the host never stalls again.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// stalledMeasurement is the reason why an exploration is incomplete if its profile cannot be trusted.
+const stalledMeasurement = "the host stalled too much to measure the program; try a longer lease or an idle host"
+
+// repeatingCalm returns a PlayFunc that is like play, but repeats the run without a fault if stalls have
+// spoiled the profile that the run has measured.
+func (e *Planner) repeatingCalm(ctx context.Context, play PlayFunc) PlayFunc {
+	return func(s scenario.Scenario) (*executor.Result, error) {
+		if s.Probe.HasFault() {
+			return play(s)
+		}
+		return e.untilUnspoiled(ctx, func() (*executor.Result, error) { return play(s) }, spoilsProfile)
+	}
+}
+
+// repeatingCrash returns a CrashFunc that is like measureCrash, but measures again if stalls have
+// inflated the time of the takeover.
+func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
+	return func(ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool) (*executor.Result, error) {
+		unmeasured := *m
+		measure := func() (*executor.Result, error) {
+			*m = unmeasured
+			return measureCrash(ctx, play, s, m, strict)
+		}
+		return e.untilUnspoiled(ctx, measure, func(r *executor.Result) bool { return inflates(r, m.Takeover.D()) })
+	}
+}
+
+// untilUnspoiled calls the function "measure" until its result is not spoiled, and returns the last
+// result. It gives up after workload.Attempts runs. It also gives up if the run without a fault accuses
+// the application, because only the last such run is reported. The probes then still run, and may find
+// a violation, but the verdict can no longer be OK.
+func (e *Planner) untilUnspoiled(
+	ctx context.Context, measure func() (*executor.Result, error), spoiled func(*executor.Result) bool,
+) (*executor.Result, error) {
+	for attempt := 1; ; attempt++ {
+		r, err := measure()
+		if err != nil || !spoiled(r) {
+			return r, err
+		}
+		calm := !r.Scenario.Probe.HasFault()
+		if calm {
+			workload.Judge(ctx, r)
+		}
+		if attempt == workload.Attempts || calm && workload.Accuses(r) {
+			e.Incomplete = stalledMeasurement
+			return r, nil
+		}
+	}
+}
+
+// spoilsProfile reports whether stalls have spoiled the profile that the run without a fault has measured.
+func spoilsProfile(calm *executor.Result) bool {
+	m := calm.Scenario.Probe.Profile
+	// If a leader seems to renew less often than its lease ends, the checker assumes that it has missed
+	// some renewals, and does not look for work after the end of the lease.
+	known := calm.Params.Contract.Lease == history.Renewed
+	hidesRenewals := known && m.RenewEvery.D() >= calm.Params.TTL && workload.Stalled(calm)
+	return hidesRenewals || inflates(calm, m.Work.Every.D()) || inflates(calm, max(m.Work.Startup, m.Work.Ready).D())
+}
+
+// inflates reports whether the stalls of r may have added too much to a time that was measured in r.
+func inflates(r *executor.Result, measured time.Duration) bool {
+	p := &r.Params
+	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {
+		return p.Stalled(s.From, s.From+measured) > limits.StallInMeasurement(measured, p.TTL)
+	})
+}

@@ -1,0 +1,63 @@
+package replica
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/workload"
+)
+
+// A stallingExplorer plays runs with a ttl of 1s. In the first few of them, the host stalls for 5s.
+type stallingExplorer struct {
+	workload.Explorer
+	stalled int
+	// spoil applies the stall to the profile of a run.
+	spoil func(*history.Profile)
+}
+
+func (x *stallingExplorer) PlayNow(_ context.Context, a workload.Assignment) (*executor.Result, error) {
+	r := &executor.Result{Outcome: new(executor.Outcome)}
+	r.Scenario.Probe = &a.Probe
+	r.Params = history.Params{Kind: history.KindLeader, TTL: time.Second, Profile: &a.Probe.Profile}
+	r.Params.Contract.Lease = history.Renewed
+	if x.stalled > 0 {
+		x.stalled--
+		r.Params.Stalls = []history.Stall{{To: 5 * time.Second}}
+		x.spoil(&a.Probe.Profile)
+	}
+	return r, nil
+}
+
+func TestStalledMeasurementCannotPass(t *testing.T) {
+	const long = history.Duration(6 * time.Second)
+	measureCrash := func(_ context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, _ bool) (*executor.Result, error) {
+		s.Probe = &script.Probe{Script: InTurn}
+		s.Probe.Fault.Effect = fault.Crash
+		r, err := play(s)
+		m.Takeover = r.Scenario.Probe.Profile.Takeover
+		return r, err
+	}
+	for name, spoil := range map[string]func(*history.Profile){
+		"renewals": func(m *history.Profile) { m.RenewEvery = history.Duration(time.Second) },
+		"work":     func(m *history.Profile) { m.Work.Every = long },
+		"standby":  func(m *history.Profile) { m.Work.Ready = long },
+		"takeover": func(m *history.Profile) { m.Takeover = long },
+	} {
+		for stalled, incomplete := range map[int]bool{2: false, 100: true} {
+			x := &stallingExplorer{stalled: stalled, spoil: spoil}
+			e := Planner{Exploration: &workload.Exploration{Explorer: x, Facts: new(workload.Facts)}}
+			if err := e.MeasureApplication(t.Context(), measureCrash); err != nil {
+				t.Fatal(err)
+			}
+			if (e.Incomplete != "") != incomplete || !incomplete && e.Profile != (history.Profile{}) {
+				t.Errorf("%s, after %d stalled runs: %q, with %+v", name, stalled, e.Incomplete, e.Profile)
+			}
+		}
+	}
+}
