@@ -70,7 +70,8 @@ type Event struct {
 	Requests int32 `json:"requests,omitzero"`
 	// Fault is the fault that an OpFault records.
 	Fault *fault.Fault `json:"fault,omitzero"`
-	// Detail is free text. Checkers may quote it, but no verdict depends on it.
+	// Detail is free text. Checkers may quote it. The text of an error also helps to decide whether a
+	// stall can explain that error.
 	Detail string `json:"detail,omitzero"`
 }
 
@@ -120,6 +121,7 @@ type Failure struct {
 	// Refused means that the store returned a non-retryable error, such as permission denied.
 	Refused bool `json:"refused,omitzero"`
 	// TimedOut means that the wait limit is the reason for a give-up, or for the end of an acquire.
+	// On the exit of a replica, it means that a request of the process got no reply in time.
 	TimedOut bool `json:"timed_out,omitzero"`
 	// Unsure means that an acquire reported a definite failure although one of its writes is in
 	// doubt: neither that write nor any later request got a response.
@@ -219,7 +221,7 @@ func (e *Event) misplacedField() string {
 	check("fenced", e.Fenced, e.is(anyPhase, OpRead, OpWrite))
 	check("held", e.Held, e.is(failOrInfo, OpAcquire))
 	check("refused", e.Refused, e.is(failOrInfo, calls...))
-	check("timed_out", e.TimedOut, e.is(failOrInfo, OpAcquire, OpGiveUp))
+	check("timed_out", e.TimedOut, e.is(failOrInfo, OpAcquire, OpGiveUp) || e.is(failOnly, OpExit))
 	check("unsure", e.Unsure, e.is(failOnly, OpAcquire))
 	check("not_applied", e.NotApplied, e.is(infoOnly, OpAcquire, OpRenew, OpRelease))
 	return misplaced

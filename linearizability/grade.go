@@ -28,7 +28,7 @@ import (
 func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
 	doubt := "" // why a safety property of a probe is undecided, if one is
 	if t.IsProbe() {
-		doubt = adoptPromises(v, t)
+		doubt = adoptPromises(ctx, v, t)
 	}
 	if ctx.Err() == nil {
 		applyRules(ctx, v, t, rules)
@@ -76,16 +76,15 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 const unexercised = "nothing happened that could have violated it"
 
 // adoptPromises adapts the results for the lock's promises to a probe. Each broken promise becomes
-// a symptom, unless its property is informational, which means that the overall verdict does not
-// depend on it. The result is "", or else names a safety property that could not be decided and
-// says why.
-func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
+// a symptom. The result is "", or else names a safety property that could not be decided and says
+// why.
+func adoptPromises(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 	for i := range v.Properties {
 		switch p := &v.Properties[i]; {
 		case p.Informational:
 		case p.Verdict == verdict.Violation, p.Verdict == verdict.Unknown && strings.HasSuffix(p.Detail, butStalled):
 			// The promise was broken. If a stall may explain that, the symptom is marked Undecided.
-			v.Symptoms = append(v.Symptoms, asSymptom(p, t))
+			v.Symptoms = append(v.Symptoms, asSymptom(ctx, p, t))
 		case p.Verdict == verdict.Unknown && p.Class != verdict.Safety:
 			// A probe is often too short to decide a property of the classes Notice and Liveness.
 			// Such a property must not make the probe's verdict Unknown.
@@ -103,12 +102,12 @@ func adoptPromises(v *verdict.Verdict, t *timeline.Timeline) (doubt string) {
 
 // asSymptom returns the symptom for the broken promise p. p.Events lists the events that show the
 // failure, and the symptom is attributed to the client of the last of them.
-func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
+func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	s := verdict.Symptom{
 		Kind:      verdict.SymptomKind(p.Name),
 		Property:  p.Name,
 		Undecided: p.Verdict == verdict.Unknown,
-		Timing:    p.Class != verdict.Safety,
+		Timing:    needsTime(ctx, t, p),
 		Detail:    p.Detail,
 		Note:      "violates " + p.Name,
 		Lock:      p.Lock,
@@ -119,6 +118,17 @@ func asSymptom(p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 		s.Client = t.Index.Events[p.Events[len(p.Events)-1]].Client
 	}
 	return s
+}
+
+// needsTime reports whether an unrecorded stall could have broken the promise p.
+func needsTime(ctx context.Context, t *timeline.Timeline, p *verdict.Property) bool {
+	if p.Class != verdict.Notice {
+		return p.Class == verdict.Liveness
+	}
+	// Only some promises of the class Notice have a time limit. The others stay broken even if the
+	// host is supposed to have stalled throughout.
+	stalled := t.WithStalls(index.Span{To: t.End})
+	return promises.Check(stalled.Tolerantly(ctx), p.Name).Verdict != verdict.Violation
 }
 
 // applyRules applies the rules of the default invariants to t. It adds their symptoms to v, the
@@ -215,12 +225,15 @@ func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 // alike reports whether two symptoms have the same kind, and are equally grave.
 func alike(a, b verdict.Symptom) bool { return a.Kind == b.Kind && rank(a) == rank(b) }
 
-// firstOfEachKind keeps only the first of any symptoms that have the same kind and are equally
-// grave. It preserves their order.
+// firstOfEachKind keeps only one of any symptoms that have the same kind and are equally grave. That
+// is the first that no stall could explain, or else the very first. The kinds keep their order.
 func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	for _, s := range all {
-		if !slices.ContainsFunc(first, func(known verdict.Symptom) bool { return alike(known, s) }) {
+		switch i := slices.IndexFunc(first, func(known verdict.Symptom) bool { return alike(known, s) }); {
+		case i < 0:
 			first = append(first, s)
+		case first[i].Timing && !s.Timing:
+			first[i] = s
 		}
 	}
 	return first
@@ -259,22 +272,57 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	}
 	// Apply the rule again, and this time allow for the recorded stalls, in which even a correct lock
 	// could do nothing. If the symptom disappears, a stall may have caused it.
-	remaining := apply(rule, t.Tolerantly(ctx))
-	i := slices.IndexFunc(remaining, func(o verdict.Symptom) bool { return alike(o, s) })
-	if i < 0 {
+	remaining := applyFor(s, rule, t.Tolerantly(ctx))
+	switch {
+	case len(remaining) == 0:
 		s.Undecided = true
 		s.Timing = true
 		s.Detail += butStalled
 		return s
+	case !t.IsProbe(): // only probes are repeated, so no other run needs the field Timing
+		return remaining[0]
 	}
-	// The recorded stalls do not explain the symptom, but a stall may have gone unrecorded. So apply
-	// the rule once more, as if the host had stalled for t.Period (about one ttl) just before the
-	// symptom. If the symptom then disappears, set s.Timing. That field means that the symptom counts
-	// as proven only if it recurs when the probe is run again.
-	s = remaining[i]
-	unnoticed := apply(rule, t.Tolerantly(ctx, index.Span{From: s.At - t.Period, To: s.At}))
-	s.Timing = s.Timing || !slices.ContainsFunc(unnoticed, func(o verdict.Symptom) bool { return alike(o, s) && o.At == s.At })
-	return s
+	return mostCertain(ctx, t, rule, remaining)
+}
+
+// applyFor is like apply, but returns only the symptoms that are like s.
+func applyFor(s verdict.Symptom, rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
+	return slices.DeleteFunc(apply(rule, p), func(o verdict.Symptom) bool { return !alike(o, s) })
+}
+
+// mostCertain is given the symptoms of one kind that the recorded stalls do not explain. A stall may
+// also have gone unrecorded. So mostCertain applies the rule again, as if the host had stalled for
+// t.Period (about one ttl) just before the first symptom. If that symptom disappears, it goes on in the
+// same way with the next one that remains.
+//
+// The result is the first symptom that survives the stall before it. If none does, the result is the
+// very first symptom, with Timing set unless the symptoms together need too many stalls.
+func mostCertain(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, symptoms []verdict.Symptom) verdict.Symptom {
+	first := symptoms[0]
+	first.Timing = true
+	var supposed []index.Span
+	for s := symptoms[0]; ; {
+		supposed = append(supposed, index.Span{From: s.At - t.Period, To: s.At})
+		remaining := slices.DeleteFunc(applyFor(s, rule, t.Tolerantly(ctx, supposed...)), func(o verdict.Symptom) bool {
+			// A rule sets Timing itself if it cannot tell what a stall would change. Assume that one stall
+			// explains all such symptoms that are close together.
+			return o.Timing && o.At <= s.At+t.Period
+		})
+		switch {
+		case len(remaining) > 0 && remaining[0].At == s.At:
+			// Prefer the description that was made without any supposed stall.
+			if i := slices.IndexFunc(symptoms, func(o verdict.Symptom) bool { return o.At == s.At && !o.Timing }); i >= 0 {
+				return symptoms[i]
+			}
+			return s
+		case len(supposed) > limits.UnrecordedStalls:
+			first.Timing = false
+			return first
+		case len(remaining) == 0:
+			return first
+		}
+		s = remaining[0]
+	}
 }
 
 // missingDeclaration looks for an addition to the lock's declared contract under which the rule

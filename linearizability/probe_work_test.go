@@ -38,7 +38,7 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 		case "write":
 			e.Delay = to - from
 			add(history.OpWork, history.Info, from, 0)
-		case "cut", "pause", "delay":
+		case "cut", "pause", "delay", "lost-write":
 			e.Fault = historytest.Fault(op+"!", e.Client)
 			add(history.OpFault, history.Invoke, from, 0)
 			add(history.OpFault, history.OK, to, 0)

@@ -32,6 +32,15 @@ const (
 // third to spare. The checker, the workloads and package explore all use this threshold.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
+// UnrecordedStalls is how many separate stalls may have gone unrecorded in one run. A symptom that
+// needs more of them as its explanation has already recurred, just as if it had shown in other runs.
+const UnrecordedStalls = 2
+
+// UnrecordedReadDelay is how much later than WorkSlack a unit of work may be recorded, without a
+// recorded stall. It is short, because the process that reads the replicas' output measures its own
+// stalls, and misses only brief ones.
+const UnrecordedReadDelay = 2 * WorkSlack
+
 // StallInMeasurement is how much of a measured time may consist of stalls. Stalls may thus double the
 // limits that follow from that time, or add one lease to it. A stricter bound would reject programs
 // that keep the host busy by themselves while they start.
@@ -271,6 +280,10 @@ func LongestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	}
 	return max(ttl/2, longestUsualGap(w))
 }
+
+// FirstUnit is the longest time for which a replica runs between getting the lock, or last checking
+// it, and its next unit of work.
+func FirstUnit(w history.Work) time.Duration { return w.Startup.D() + longestUsualGap(w) + WorkSlack }
 
 // ReplicaNotice is how long a replica may go on working after it has lost its lease during a pause.
 // The time counts from the replica's first request after the pause, because the reply to that

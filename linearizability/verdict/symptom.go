@@ -17,7 +17,7 @@ type Symptom struct {
 	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
 	// Timing is true if a stall that went unrecorded could have caused the symptom. Such a symptom
-	// counts as proven only if a later run shows it too.
+	// counts as proven only if a later run shows it too. Any other symptom is proven at first sight.
 	Timing bool `json:"timing,omitempty"`
 	// Property is the name of the property under which the symptom is reported.
 	Property string `json:"property"`

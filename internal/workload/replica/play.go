@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -21,6 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/tempdir"
@@ -219,6 +221,7 @@ func (g *Group) record() (*executor.Result, error) {
 			return nil, err
 		}
 	}
+	markTimeouts(r.History, r.Requests, g.lease)
 	c := g.hooks.Classifier
 	r.Requests = slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return !c.IsLockRequest(q) && !q.Pushed && q.Fault == "" })
 	r.Scenario.Probe = new(g.probe)
@@ -247,6 +250,27 @@ func (g *Group) record() (*executor.Result, error) {
 		g.hooks.Assess(r)
 	}
 	return r, nil
+}
+
+// markTimeouts sets TimedOut on the failed exit of each process in h that sent a request and got no
+// reply in time. The checker needs that to tell whether a stall can explain the failure. An
+// application's own timeouts are unknown, so they are assumed to be as long as its lease.
+func markTimeouts(h history.Events, requests []wire.Request, lease time.Duration) {
+	started := map[int]time.Duration{} // by client: when its latest process started
+	for i, e := range h {
+		if e.Op == history.OpStart {
+			started[e.Client] = e.Time()
+		}
+		if e.Op != history.OpExit || e.Phase != history.Fail {
+			continue
+		}
+		h[i].TimedOut = slices.ContainsFunc(requests, func(q wire.Request) bool {
+			ofProcess := q.Client == e.Client && started[e.Client] <= q.Sent && q.Sent <= e.Time()
+			late := q.Answered == 0 || q.Answered > min(e.Time(), q.Sent+limits.RequestHeadroom(lease))
+			// Some requests that maintain a connection, such as a goodbye, need no reply.
+			return ofProcess && late && !q.Background
+		})
+	}
 }
 
 // Params returns the parameters with which the history of the probe s.Probe is checked. It leaves

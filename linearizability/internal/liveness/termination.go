@@ -99,7 +99,7 @@ func callSucceeds(p *timeline.Pass) {
 		case !k.Failed():
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
-		case p.Exempts(afterLongStall(p, k.To) || mayHaveTimedOut(p, k), index.ExemptStalled):
+		case p.Exempts(stallExplainsError(p, k), index.ExemptStalled):
 		default:
 			s.Kind = verdict.CallFails
 			s.Note = k.Name() + " fails"
@@ -122,10 +122,20 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
 }
 
-// afterLongStall reports whether a long stall of the host began by the given time. Such a stall can
-// end a client's session with the server, and any later call of that client may then fail.
-func afterLongStall(p *timeline.Pass, at time.Duration) bool {
-	return slices.ContainsFunc(p.LongStalls(), func(s index.Span) bool { return s.From <= at })
+// stallExplainsError reports whether a stall may have caused the error of the call k, by making a
+// request time out, or by ending the caller's lease or session.
+func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
+	kind := timeline.ReadError(k.Result.Detail)
+	if kind == timeline.ServerError || k.Result.Refused {
+		return false
+	}
+	if g := p.Index.ByGrant[k.Grant]; g != nil && p.MayExpireInStall(p.LeaseStart(g.LastHold()), p.ShortestLease, k.To) {
+		return true
+	}
+	// Once a stall has ended a client's session with the server, any later call of that client may
+	// fail. Not every session shows in the profile, so the error itself may be the only sign of one.
+	hasSession := p.Profile.Session || kind == timeline.TimeoutError
+	return mayHaveTimedOut(p, k) || hasSession && p.StalledLong(0, k.To)
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time
@@ -171,13 +181,44 @@ func ReplicaSucceeds(p *timeline.Pass) {
 		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
 			// Some applications exit with an error if the lock is held. That excuses only a process
 			// that has not worked, because a process that has worked did get the lock.
-		case p.Exempts(afterLongStall(p, at) || p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
+		case p.Exempts(stallExplainsExit(p, i, worked[e.Client]), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
 			p.Report(s, []int{p.LastEvent(e.Client, at, history.OpStart), p.LastEvent(e.Client, at, history.OpOutput), i},
 				"failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))
 		}
 	}
+}
+
+// stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by
+// making something time out, or by ending its lease. The argument "exit" is the position of the event,
+// and the last argument says whether the process has worked.
+func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
+	e := &p.Index.Events[exit]
+	kind := timeline.ReadError(e.Detail)
+	if kind == timeline.ServerError {
+		return false
+	}
+	start := max(0, p.LastEvent(e.Client, e.Time(), history.OpStart))
+	started := p.Index.Events[start].Time()
+	timedOut := e.TimedOut || kind == timeline.TimeoutError
+	for _, o := range p.Index.Events[start:exit] {
+		// The exit quotes only one line, and the process may have named the cause in another.
+		recent := o.Client == e.Client && e.Time()-o.Time() <= p.Period
+		says := recent && o.Op == history.OpOutput && timeline.ReadError(o.Detail) == timeline.TimeoutError
+		// A process that waits for the lock may give up if a stall makes the holder slow.
+		waited := !worked && o.Op == history.OpWork
+		timedOut = timedOut || says || waited
+	}
+	if timedOut && p.Stalled(started, e.Time(), limits.LongStall(p.TTL)) {
+		return true
+	}
+	if !p.ReplicasHaveLease() {
+		return false
+	}
+	return slices.ContainsFunc(p.Since(p.FirstKnownLease(e.Client, e.Time())).LongStalls(), func(stall index.Span) bool {
+		return stall.To > started && p.ReplicaLapse(e.Client, stall, e.Time()) <= e.Time()
+	})
 }
 
 // requestsEnd checks that a client stops sending requests for a lock within p.Silence after it has

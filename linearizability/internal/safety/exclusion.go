@@ -189,15 +189,13 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	if !p.HasReplicas() {
 		return timeline.OwnEnd
 	}
+	// The hold of a replica ends with its last unit of work, and h.To is the time recorded for that unit.
 	return func(h *index.Hold) time.Duration {
-		// The hold of a replica ends with its last unit of work, and h.To is the time recorded for that
-		// unit. But the replica's output has to be written and read first, so the unit really began
-		// earlier. The delay is at most WorkSlack, plus any time in which the host stalled meanwhile.
-		end := h.To - limits.WorkSlack
-		for _, s := range slices.Backward(p.Stalls) {
-			if s.From < h.To && s.To > end {
-				end -= min(s.To, h.To) - s.From
-			}
+		end := p.WorkBegan(h.To)
+		// However much the host stalls, output that is being read does not take a ttl to drain. So the last
+		// unit began after any unit that was recorded that much earlier.
+		if n, _ := slices.BinarySearch(h.Units, h.To-p.TTL); n > 0 {
+			end = max(end, h.Units[n-1]-limits.WorkSlack)
 		}
 		return end
 	}
@@ -217,11 +215,10 @@ func ExcusedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 }
 
 // excuse returns the time from which h may overlap other holds without a bug in the lock, or Never.
-// A server fault excuses any hold.
 func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	switch {
 	case p.HasReplicas():
-		return min(p.ServerFault(h), workUnderWay(p, h))
+		return min(serverFaultAtWork(p, h), workUnderWay(p, h))
 	case hasDeadline(p.Profile, h.Client):
 		// An expiry is no excuse, because the deadline should have ended the hold first.
 		return p.ServerFault(h)
@@ -231,6 +228,21 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	// lock has then misled the holder, so the excuse does not begin before the last such answer
 	// (h.Confirmed).
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
+}
+
+// serverFaultAtWork returns the time from which a server fault excuses a replica's hold h, or Never.
+// For example, the server loses the record of c0's lease, and rightly grants the lock to c1. c0 cannot
+// know that before its next renewal. But no renewal can succeed after that, so a replica that has a lease
+// must stop working within one ttl of the end of the fault.
+func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
+	first := index.Never
+	for _, f := range p.Faults {
+		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= p.TTL
+		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
+			first = min(first, f.From)
+		}
+	}
+	return first
 }
 
 // lacksCancellation is a value of Symptom.Lacks, which names what a subject would need to avoid a
@@ -245,25 +257,18 @@ const lacksCancellation = "a way to cancel work that has already begun"
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
-	// A pause is an excuse only if the replica stops working soon afterwards, because a running
-	// replica should notice that it has lost the lock. Its hold must end within both of these limits:
-	//   - one ttl from the end of the pause;
-	//   - ReplicaNotice from its first request after the pause, because the reply to that request can
-	//     tell the replica that it has lost the lock.
 	for _, pause := range p.Pauses(h.Client) {
-		asked := p.NextRequest(h.Client, pause.To)
-		inTime := p.Running(pause.To, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
-		if inTime && pause.Overlaps(h.Acquire.From, h.To) {
+		if pause.Overlaps(h.Acquire.From, h.To) && stopsInTime(p, h, pause.To) {
 			first = min(first, pause.From)
 		}
 	}
 
-	// A long stall of the host acts like a pause. But it is unknown when the replica ran again, so
-	// the limits above cannot be counted from that time. Instead, the stall excuses at most the last
-	// ttl of the hold. Work that is earlier than that has no excuse from the stall.
-	for _, stall := range p.LongStalls() {
-		if stall.Overlaps(h.Acquire.From, h.To) {
-			first = min(first, max(stall.From, h.To-p.TTL))
+	// A long stall of the host acts like a pause. But the history does not say which process a stall
+	// has stopped, so the replica must also have been silent. And its lease must have had the time to
+	// run out.
+	for _, stall := range p.StallsAtWork(h) {
+		if silent := silentFrom(p, h, stall); silent != index.Never && stopsInTime(p, h, stall.To) {
+			first = min(first, max(silent, p.ReplicaLapse(h.Client, stall, h.From)))
 		}
 	}
 
@@ -280,14 +285,47 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	return first
 }
 
-// limitation returns the symptom for an overlap that is no violation, and counts the overlap as an
+// stopsInTime reports whether a replica that was kept from running until the time "resumed" stopped
+// working soon afterwards. A running replica should notice that it has lost the lock, so its hold h
+// must end within both of these limits:
+//   - one ttl from when it resumed;
+//   - ReplicaNotice from its first request after that, because the reply to that request can tell the
+//     replica that it has lost the lock.
+func stopsInTime(p *timeline.Pass, h *index.Hold, resumed time.Duration) bool {
+	asked := p.NextRequest(h.Client, resumed)
+	return p.Running(resumed, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
+}
+
+// silentFrom returns the start of the first gap in the work of h that overlaps the stall, and that is
+// long enough to cost a lease. It returns Never if there is no such gap. The replica then kept working
+// throughout, so the stall did not stop it.
+//
+// Only a gap that ends within the last ttl of h counts. A replica that works is running, however much
+// the host seems to stall, and one ttl is enough for it to notice a loss.
+func silentFrom(p *timeline.Pass, h *index.Hold, stall index.Span) time.Duration {
+	previous := h.Acquire.From
+	for _, at := range h.Units {
+		if at-previous >= limits.LongStall(p.TTL) && h.To-at <= p.TTL && stall.Overlaps(previous, at) {
+			return previous
+		}
+		previous = at
+	}
+	return index.Never
+}
+
+// limitation returns the symptom for overlapping holds that have an excuse, and counts them as an
 // exempt case. The symptom says what the lock lacks to prevent the overlap.
 func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s := describeOverlap(p, overlap)
 	s.Grade = verdict.GradeLimitation
 	s.Lacks = "a deadline"
 	why := index.ExemptMayHaveExpired
-	hitByServer := func(h *index.Hold) bool { return p.ServerFault(h) <= s.At }
+	hitByServer := func(h *index.Hold) bool {
+		if p.HasReplicas() {
+			return serverFaultAtWork(p, h) <= s.At
+		}
+		return p.ServerFault(h) <= s.At
+	}
 	// The stale holder is the client whose excuse begins first.
 	stale := slices.MinFunc(overlap, func(a, b *index.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
 	switch {
@@ -329,9 +367,12 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	// Decide which replica is the stale holder, and which is its successor. Normally the replica that
 	// began to work first is the stale holder. But suppose that c0 gets the lock and is paused before
 	// its first unit of work. c1 takes over and works, and only then does c0 work. So swap the two if
-	// a fault hit the second replica before its hold began.
+	// a fault hit the second replica before its hold began. Also swap them if the second replica is a
+	// former leader that came back only for a while.
 	stale, successor := overlap[0], overlap[1]
-	if slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+	cameBack := successor.To < stale.To && successor.Acquire.From < stale.From &&
+		p.FirstKnownLease(successor.Client, successor.Acquire.From) != index.Never
+	if cameBack || slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Target == successor.Client && f.Overlaps(successor.Acquire.From, successor.From)
 	}) {
 		stale, successor = successor, stale

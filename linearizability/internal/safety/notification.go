@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -155,7 +154,11 @@ func workEndsWithLease(p *timeline.Pass) {
 		reason := ""
 		for _, at := range h.Units {
 			end, why := leaseEnd(p, h.Client, at)
-			if end <= ended && p.Exceeds(end, at, limits.WorkSlack) {
+			if end > ended {
+				continue
+			}
+			p.Tally.Count(index.NotExempt)
+			if p.WorkBegan(at) > end {
 				ended = end
 				last = at
 				reason = why
@@ -169,8 +172,9 @@ func workEndsWithLease(p *timeline.Pass) {
 		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
 		// The late work is graded as a limitation if the replica had an excuse when its lease ended.
 		// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
-		// pause. When c0 resumes, it does the work, and no lock could have prevented that.
-		if p.Exempts(excuse(p, h) <= ended, index.ExemptMayHaveExpired) {
+		// pause. When c0 resumes, it does the work, and no lock could have prevented that. A server
+		// fault is no excuse, because the replica knows when its lease ends without asking the server.
+		if p.Exempts(workUnderWay(p, h) <= ended, index.ExemptMayHaveExpired) {
 			s.Kind = verdict.StaleHolder
 			s.Grade = verdict.GradeLimitation
 			s.Lacks = lacksCancellation

@@ -89,10 +89,13 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
+	// Some libraries give a lease up as soon as one request has timed out. A short stall is enough
+	// for that, so set Timing if there was time for a timeout.
+	s.Timing = at-h.Acquire.From > limits.RequestHeadroom(p.RequestTimeout)
 	switch {
 	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
 	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
-	case p.Exempts(p.Stalled(at-p.Period, at, limits.LongStall(p.TTL)), index.ExemptStalled):
+	case p.Exempts(p.Stalled(max(at-p.Period, p.ExposedFrom(h)), at, limits.LongStall(p.TTL)), index.ExemptStalled):
 	case len(faults) > 0:
 		s.Kind = verdict.LeaseDropped
 		s.Note = "lost after a brief fault"
@@ -139,7 +142,8 @@ func leaseAsDeclared(p *timeline.Pass) {
 		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 			return f.Effect != fault.Crash && f.From <= next.From
 		})
-		if !p.Exempts(disturbed || p.Stalled(start-p.TTL, h.To, limits.LongStall(p.TTL)), index.ExemptDisturbed) {
+		stalled := p.Stalled(max(start-p.TTL, p.ExposedFrom(h)), h.To, limits.LongStall(p.TTL))
+		if !p.Exempts(disturbed || stalled, index.ExemptDisturbed) {
 			s := verdict.Symptom{
 				Kind: verdict.ShortLease, Note: "within the declared lease",
 				Lock: h.Lock, Client: next.Client, At: next.From,

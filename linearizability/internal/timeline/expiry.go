@@ -51,39 +51,42 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 // LeaseStart returns the earliest time at which the lease of h may have started on the server. That
 // time must be estimated, because a blocking acquire may wait long before the server grants the
 // lease. The estimate is never before the acquire began.
-func (t *Timeline) LeaseStart(h *index.Hold) time.Duration {
-	if k := t.lastRenewal(h); k != nil {
-		return k.From
+func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
+	if k := p.lastRenewal(h); k != nil {
+		// A program reports its renewals, and a stall just before the report may have delayed it.
+		delay := k.From - limits.WorkSlack - before(p.recorded, k.From, limits.WorkSlack)
+		return max(h.Acquire.From, k.From-delay)
 	}
-	lastRequest := func(at time.Duration) time.Duration { return t.LastRequest(h.Client, at).Time() }
+	lastRequest := func(at time.Duration) time.Duration { return p.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
 	// If the requests were recorded, assume that the lease starts with the client's last request
 	// before the grant, but at most OldestGrantRequest before the grant. The limit is for a request
 	// that waits in the server. For example, c0 asks to be told when the lock is free, and is granted
 	// the lock a minute later without sending another request. Its lease is not a minute old.
-	if len(t.requests) > 0 {
-		start = max(start-limits.OldestGrantRequest(t.Lease), lastRequest(start))
+	// Stalls do not count toward the limit, because the reply may have waited for a stall to end.
+	if len(p.requests) > 0 {
+		start = max(before(p.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
 	}
-	for _, f := range t.Faults {
+	for _, f := range p.Faults {
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
 		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		// A wrong clock holds up no reply. Nor does a fault that ended long before the grant: a lease
 		// that was taken during that fault would have expired since.
-		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-t.Period), h.Acquire.To)
+		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-p.Period), h.Acquire.To)
 		holdsUp := recent && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
 		if f.Hits(h.Client) && holdsUp && !ofEarlierCall {
 			// The server may have granted the lease just as the fault began, and the fault may then have
 			// held up the reply. So the lease may be as old as the fault.
 			start = min(start, f.From)
-		} else if len(t.requests) > 0 && t.Blocked(h, f) {
+		} else if len(p.requests) > 0 && p.Blocked(h, f) {
 			// The fault kept a request of the acquire waiting in the server, for example behind a
 			// transaction of a paused client. The server may count the lease from when that request
 			// arrived. It is the client's last request before the fault ended.
-			start = min(start, lastRequest(f.To-limits.FaultEndSlack(t.RequestTimeout)))
+			start = min(start, lastRequest(f.To-limits.FaultEndSlack(p.RequestTimeout)))
 		}
 	}
-	return max(h.Acquire.From, start-limits.LeaseStartSlack(t.Lease))
+	return max(h.Acquire.From, before(p.recorded, start, limits.LeaseStartSlack(p.Lease)))
 }
 
 // lastRenewal returns the last successful call that is known to have extended the lease of h, or nil.
@@ -114,7 +117,7 @@ func (t *Timeline) lastRenewal(h *index.Hold) *index.Call {
 func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 	first := index.Never
 	start := p.LeaseStart(h)
-	for _, i := range p.interruptionsOf(h.Client) {
+	for _, i := range p.Since(start).withoutStallsBefore(p.ExposedFrom(h)).interruptionsOf(h.Client) {
 		reach := i.Span     // the times at which the interruption can harm a lease
 		expiry := i.tooLong // the earliest time at which it can have ended the lease of h
 		if p.Profile.Session {
@@ -164,12 +167,9 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 // ServerFault returns the earliest time at which the server may have dropped the lease of h without
 // a bug in the lock, or Never. That is when the server broke its own guarantees, for example by
 // losing a write, or when the lock's record was changed from outside. The time may be after the end
-// of h.
+// of h. The hold must not be that of a replica, which has no grant.
 func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
-	first := index.Never
-	if h.Grant.ID != 0 { // the hold of a replica has no grant
-		first = h.Grant.Tampered
-	}
+	first := h.Grant.Tampered
 	// Also count such a fault if it was active during the acquire, because it may have destroyed the
 	// lease before the client learned of the grant. The result may then be before the start of h.
 	for _, f := range t.Faults {

@@ -6,8 +6,8 @@
 // A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
 // applied to those facts, and collects the symptoms that the rule reports. Begin with these three
 // types. Then fault.go describes the faults, expiry.go derives when they may have ended a lease,
-// overlap.go passes the holds to the linearizability checker Porcupine, and cite.go selects the
-// events that a report shows.
+// stall.go says what a stall can explain, overlap.go passes the holds to the linearizability checker
+// Porcupine, and cite.go selects the events that a report shows.
 //
 // A probe is a short script of calls with up to two faults, and a random run is a long run with
 // random calls and faults. The subject of a probe may be an application: an unmodified executable,
@@ -146,9 +146,13 @@ func (t *Timeline) readWork() {
 // WithStalls returns a copy of t whose Index knows the recorded stalls of the host. Index.Deadline,
 // which computes when a time limit ends, then does not count the time in which the host stalled.
 // WithStalls has to build a new index, because package linearizability leaves the stalls out when
-// it builds the original one.
-func (t *Timeline) WithStalls() *Timeline {
+// it builds the original one. The given spans count as further stalls.
+func (t *Timeline) WithStalls(further ...index.Span) *Timeline {
 	p := t.Params
+	p.Stalls = nil
+	for _, s := range t.Tolerantly(context.Background(), further...).Stalls {
+		p.Stalls = append(p.Stalls, history.Stall(s))
+	}
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
 	return New(x, p)
 }
@@ -255,6 +259,9 @@ type Pass struct {
 	// property gets if the rule reports no symptom.
 	Result verdict.Property
 
+	// These are the two parts of Stalls: the stalls that were recorded, and those that this pass only
+	// supposes.
+	recorded, supposed []index.Span
 	// interruptions caches the results of interruptionsOf, by client.
 	interruptions map[int][]interruption
 }
@@ -265,13 +272,13 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 }
 
 // Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
-// server. The spans in the parameter "further" count as additional stalls of the host.
-func (t *Timeline) Tolerantly(ctx context.Context, further ...index.Span) *Pass {
-	p := t.Strictly(ctx)
+// server. It also supposes that the host stalled, unrecorded, in the given spans.
+func (t *Timeline) Tolerantly(ctx context.Context, supposed ...index.Span) *Pass {
+	var recorded []index.Span
 	for _, s := range t.Stalls {
-		further = append(further, index.Span(s))
+		recorded = append(recorded, index.Span(s))
 	}
-	p.Stalls = Union(further)
+	p := t.Strictly(ctx).withStalls(Union(recorded), supposed)
 	p.ServerStalls = t.serverStalls
 	return p
 }

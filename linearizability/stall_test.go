@@ -1,0 +1,231 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// certainty describes the symptoms of v that are not limitations. A symptom ends with "?" if a recorded stall may
+// explain it, with "~" if only an unrecorded stall could, and with "!" if no stall could.
+func certainty(v verdict.Verdict) string {
+	var all []string
+	for _, s := range v.Symptoms {
+		switch {
+		case s.Grade == verdict.GradeLimitation:
+		case s.Undecided:
+			all = append(all, string(s.Kind)+"?")
+		case s.Timing:
+			all = append(all, string(s.Kind)+"~")
+		default:
+			all = append(all, string(s.Kind)+"!")
+		}
+	}
+	return strings.Join(all, " ") + v.Malformed
+}
+
+func TestWhatStallsExplainForLibraries(t *testing.T) {
+	const doubtful = "renewed; acquire c0 0-1; acquire c1 2-950; release c0 960-961; release c1 962-963; "
+	const again = "acquire c0 3000-3001; acquire c1 3002-3950; release c0 3960-3961; release c1 3962-3963; "
+	for text, want := range map[string]string{
+		// Overlaps
+		"renewed session; acquire c0 5000-5001; acquire c1 5000-5002":                                 "two-holders!",
+		"renewed session; acquire c0 5000-5001; acquire c1 5000-5500":                                 "two-holders~",
+		"renewed session; stall c-1 4000-4900; acquire c0 5000-5001; acquire c1 5000-5002":            "two-holders?",
+		"renewed; stall c-1 4000-4900; acquire c0 5000-5001; acquire c1 5000-5002":                    "two-holders!",
+		"renewed; request! c0 2999; acquire c0 0-3000; request! c1 3000; acquire c1 0-3001":           "two-holders!",
+		"renewed; stall c-1 800-999; acquire c0 1000-1001; stall c-1 1100-1300; acquire c1 1002-2000": "two-holders~",
+		"renewed; acquire c0 0-1; stall c-1 600-1000; renew c0 1200-1201; acquire c1 2-1500":          "two-holders!",
+		// The reply that grants the lock waits for the end of the stall.
+		"renewed; request! c0 1; acquire c0 0-2010; stall c-1 2-2009; acquire c1 2010-2020": "two-holders?",
+		"fixed; request! c0 1; acquire c0 0-2010; stall c-1 2-2009; acquire c1 2010-2020":   "two-holders?",
+		// Several overlaps
+		doubtful + again + "acquire c0 6000-6001":                                        "two-holders~",
+		doubtful + "acquire c0 3000-3001; acquire c1 3002-3003":                          "two-holders!",
+		doubtful + "stall c-1 100-900; acquire c0 3000-3001; acquire c1 3002-3003":       "two-holders!",
+		doubtful + again + "acquire c0 6000-6001; acquire c1 6002-6950":                  "two-holders!",
+		"renewed; stall c-1 1000-1500; acquire c0 1600-1601; lost c0 1620":               "lease-lost!",
+		"renewed session; stall c-1 1000-1500; acquire c0 1600-1601; lost c0 1620":       "lease-lost?",
+		"renewed; stall c-1 0-900; acquire c0 950-951; crash c0 952; acquire c1 953-960": "short-lease!",
+		// Errors
+		"fixed; acquire c0 0-500 info; stall c-1 0-400":                               "call-fails?",
+		"fixed; acquire c0 0-500 info":                                                "call-fails~",
+		"fixed; acquire c0 0-500 info Detail=deadlock_detected; stall c-1 0-400":      "call-fails!",
+		"fixed; acquire c0 0-500 info Detail=duplicate_key":                           "call-fails!",
+		"fixed; acquire c0 0-500 info Detail=deadlock_or_timeout; stall c-1 0-400":    "call-fails?",
+		"fixed; acquire c0 0-500 fail Refused; stall c-1 0-400":                       "call-fails!",
+		"fixed; stall c-1 0-400; acquire c0 2000-2001 info":                           "call-fails!",
+		"fixed; stall c-1 0-400; acquire c0 2000-2001 info Detail=session_expired":    "call-fails?",
+		"renewed session; stall c-1 0-400; acquire c0 2000-2001 info":                 "call-fails?",
+		"renewed; acquire c0 0-1; stall c-1 10-1000; release c0 1100-1101 info":       "call-fails?",
+		"renewed; acquire c0 0-1; stall c-1 10-500; release c0 600-601 info":          "call-fails!",
+		"renewed; stall c-1 10-1000; acquire c0 1001-1002; release c0 1100-1101 info": "call-fails!",
+	} {
+		p, h := probeHistory(text)
+		for i := range h {
+			h[i].Detail = strings.ReplaceAll(h[i].Detail, "_", " ")
+		}
+		if got := certainty(Check(t.Context(), p, h)); got != want {
+			t.Errorf("%s\n\tgot %q, want %q", text, got, want)
+		}
+	}
+}
+
+// leaderHistory parses the history of an application with a ttl of 3s, in the syntax of workHistory.
+func leaderHistory(t *testing.T, text string, job, leased bool) (history.Params, history.Events) {
+	const lease = history.Duration(3 * time.Second)
+	h, stalls := workHistory(t, text)
+	m := &history.Profile{Lease: lease, Takeover: lease, Renewed: true}
+	m.Work = history.Work{Job: job, Every: history.Duration(100 * time.Millisecond)}
+	p := history.Params{Kind: history.KindLeader, TTL: lease.D(), Stalls: stalls, Profile: m}
+	if leased {
+		p.Contract.Lease = history.Renewed
+	}
+	return p, h
+}
+
+func TestWhatStallsExplainForLeaders(t *testing.T) {
+	const started = "0 start 0; 1 start 0; "
+	for _, c := range []struct {
+		name, history, want string
+		job                 bool
+	}{
+		{name: "an earlier stall", history: "0 stall 7 8.5; 0 work 10 10.5; 1 work 10.001 10.5", want: "late-work!"},
+		{name: "work without a gap", history: "0 work 1 5.5; 0 cut 2 9; 1 work 5 9", want: "late-work!"},
+		{name: "work without a gap in a stall", history: "0 work 1 6; 0 stall 3.5 5; 1 work 5.1 9", want: "late-work!"},
+		{name: "work throughout a long stall", history: "0 stall 0 20; 0 work 1 9; 1 work 1.5 9", want: "late-work!"},
+		{name: "a line may have been read late", history: "0 work 1 5; 1 work 4.9 9", want: "late-work~"},
+		{name: "work after a release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "late-work!"},
+		{name: "work after the lease", history: "0 request 1 3; 0 work 1 4.5; 0 cut 2 9", want: "late-work!"},
+		{name: "two jobs at once", job: true, history: "0 work 10; 1 work 10.01; 0 work 12; 1 work 12.01", want: "late-work!"},
+		{
+			name: "a stall within the lease", job: true, want: "late-work!",
+			history: "0 request 10 3; 0 work 10; 0 stall 10.2 11.4; 1 request 11.5 3; 1 work 11.5; 0 work 12.3; 1 work 13",
+		},
+		{
+			name: "a stall beyond the lease", job: true, want: "late-work?",
+			history: "0 request 10 3; 0 work 10; 0 stall 10.2 16; 1 request 16.1 3; 1 work 16.1; 0 work 16.5; 1 work 17",
+		},
+		{
+			name: "a lease that was renewed after the stall", job: true, want: "late-work!",
+			history: "0 request 10 3; 0 work 10; 0 stall 10.2 12; 0 request 12.1 3; 1 work 12.8; 0 work 13.05; 1 work 14",
+		},
+		{name: "all are stopped", history: "0 request 1 3; 0 work 1 2; 0 stall 2 8; 0 work 8 8.5; 1 work 8.1 10", want: "late-work?"},
+		{name: "a stall before the first unit", history: "0 request 1 3; 0 stall 1.01 7; 0 work 7 7.5; 1 work 7.1 10", want: "late-work?"},
+		{name: "an unrecorded stall", history: "0 request 1 3; 0 work 1 2; 1 work 4.5 9; 0 work 5 5.3", want: "late-work~"},
+		{name: "it has asked since", history: "0 work 1 2; 0 stall 2 8; 0 request 8.01; 0 work 8 10; 1 request 8.05; 1 work 8.1 10", want: "late-work~"},
+	} {
+		p, h := leaderHistory(t, started+c.history, c.job, true)
+		if got := certainty(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestWhichExitsStallsExplain(t *testing.T) {
+	const works, waits = "0 start 1; 0 work 1.1; 0 stall 1.2 5; 0 fails 5.1", "1 work 1 6; 0 start 1; 0 stall 1.2 5; 0 fails 5.1"
+	for _, c := range []struct {
+		history, says, want string
+		leased, unanswered  bool
+	}{
+		{history: works, says: "wrong checksum", want: "!"},
+		{history: works, says: "wrong checksum", unanswered: true, want: "?"},
+		{history: works, says: "i/o timeout", want: "?"},
+		{history: works, leased: true, want: "?"},
+		{history: works, says: "ERROR: deadlock detected", leased: true, unanswered: true, want: "!"},
+		{history: waits, says: "giving up", want: "?"},
+		{history: waits, says: "Lock wait timeout exceeded", want: "?"},
+		{history: waits, says: "duplicate key value violates unique constraint", want: "!"},
+		{history: "0 stall 0 5; 0 start 6; 0 work 6.1; 0 fails 6.2", says: "i/o timeout", leased: true, want: "!"},
+		{history: "0 start 1; 0 work 1.1; 0 stall 1.2 2.5; 0 fails 2.6", leased: true, want: "!"},
+		{history: "0 start 1; 0 work 1.1; 0 fails 5.1", says: "i/o timeout", want: "~"},
+	} {
+		p, h := leaderHistory(t, c.history, true, c.leased)
+		exit := &h[slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpExit })]
+		exit.Detail = c.says
+		exit.TimedOut = c.unanswered
+		if got := certainty(Check(t.Context(), p, h)); got != "replica-fails"+c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+// A lock with a session is left out, because a session is older than the acquire, and a stall can end it.
+func TestEarlierStallExplainsNothingForLibraries(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		script := strings.Replace(genProbe(t), " session", "", 1)
+		p, h := probeHistory(script)
+		const begins = 10 * time.Second
+		for i := range h {
+			h[i].At += int64(begins)
+		}
+		if p.End > 0 {
+			p.End += begins
+		}
+		want := certainty(Check(context.Background(), p, h))
+		p.Stalls = []history.Stall{genStallBefore(t, begins)}
+		if got := certainty(Check(context.Background(), p, h)); got != want {
+			t.Fatalf("%s\nis %q, but %q after the stall %v", script, want, got, p.Stalls)
+		}
+	})
+}
+
+// The replicas already run during the stall. They ask for the lock, and work, from 10s on.
+func TestEarlierStallExplainsNothingForLeaders(outer *testing.T) {
+	rapid.Check(outer, func(t *rapid.T) {
+		script := "0 start 0; 1 start 0"
+		now := 10.0
+		step := func() float64 { return rapid.SampledFrom([]float64{0.001, 0.1, 0.5, 1.2, 2.8, 4}).Draw(t, "step") }
+		for range rapid.IntRange(1, 4).Draw(t, "holds") {
+			client := oneOf(t, "; 0 ", "; 1 ")
+			script += client + oneOf(t, "request", "claim") + fmt.Sprintf(" %g ", now) + oneOf(t, "3", "3", "0")
+			script += client + fmt.Sprintf("work %g %g", now+0.01, now+step())
+			if rapid.IntRange(0, 3).Draw(t, "fault") == 0 {
+				script += client + oneOf(t, "cut", "pause", "delay") + fmt.Sprintf(" %g %g", now+0.02, now+0.02+step())
+			}
+			now += step()
+		}
+		p, h := leaderHistory(outer, script, rapid.Bool().Draw(t, "job"), rapid.Bool().Draw(t, "leased"))
+		want := certainty(Check(context.Background(), p, h))
+		// The history does not show an acquire, so leave the time that a replica may need from its grant to its work.
+		p.Stalls = []history.Stall{genStallBefore(t, 9700*time.Millisecond)}
+		if got := certainty(Check(context.Background(), p, h)); got != want {
+			t.Fatalf("%s\nis %q, but %q after the stall %v", script, want, got, p.Stalls)
+		}
+	})
+}
+
+func genStallBefore(t *rapid.T, end time.Duration) history.Stall {
+	to := end - time.Duration(rapid.SampledFrom([]int{1, 100, 2000}).Draw(t, "ago"))*time.Millisecond
+	return history.Stall{From: to - time.Duration(rapid.SampledFrom([]int{50, 400, 1500, 7000}).Draw(t, "length"))*time.Millisecond, To: to}
+}
+
+func TestServerFaultDuringWork(t *testing.T) {
+	for text, want := range map[string]string{
+		"0 work 1 6; 0 lost-write 3 4; 1 work 4.5 9":                            "",
+		"0 work 1 12; 0 lost-write 3 4; 1 work 4.5 12":                          "late-work!",
+		"0 work 1 6; 1 work 2 6; 0 lost-write 3 4":                              "late-work!",
+		"0 start 0; 1 start 0; 0 lost-write 1 2; 0 work 10 15; 1 work 12 15":    "late-work!",
+		"0 request 1 3; 0 work 1 4; 0 lost-write 1.5 2; 0 request 3; 0 claim 3": "late-work!",
+	} {
+		p, h := leaderHistory(t, text, false, true)
+		if got := certainty(Check(t.Context(), p, h)); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestBrokenPromiseThatNoStallExplains(t *testing.T) {
+	p, h := probeHistory("fixed deadline; EndIsFinal; acquire c0 0-1; expire c0 900; resume c0 950")
+	if got := certainty(Check(t.Context(), p, h)); got != "end-is-final!" {
+		t.Errorf("got %q", got)
+	}
+}
