@@ -17,7 +17,10 @@ import (
 // genTaskHistory returns a history in which replicas begin the same task several times, with faults in between.
 func genTaskHistory(t *rapid.T) (history.Params, history.Events) {
 	text := "renewed; Clients=3 Delivery=at-least-once; start! c0 1; start! c1 1; start! c2 1"
-	at := 10
+	if rapid.Bool().Draw(t, "crash") { // it excuses one repetition
+		text += "; task! c0 2- Task=a; exit! c0 3 info; start! c0 4"
+	}
+	at := 3000
 	for range rapid.IntRange(2, 6).Draw(t, "items") {
 		item := rapid.SampledFrom([]string{"task! c%d %d-%d Task=a", "task! c%d %d-%d Task=a", "cut! c%d %d-%d", "pause! c%d %d-%d"}).Draw(t, "item")
 		end := at + rapid.SampledFrom([]int{10, 2000}).Draw(t, "length")
@@ -25,6 +28,7 @@ func genTaskHistory(t *rapid.T) (history.Params, history.Events) {
 		at = end + rapid.SampledFrom([]int{1, 3000}).Draw(t, "gap")
 	}
 	p, h := probeHistory(text)
+	p.Kind = history.KindTasks
 	p.Profile.Work = history.Work{Every: history.Duration(500 * time.Millisecond), Tasks: history.TaskProfile{Ends: true, Loaded: true}}
 	return p, h
 }

@@ -146,7 +146,7 @@ func TestStrictAndItsBaselineHideNothing(t *testing.T) {
 	correct := fakeQueue{runs: map[int][]string{0: {runsAgain}, 1: {runsAgain}, 2: {runsAgain}, 3: {runsAgain}}}
 	known := baselineOf(t, correct.explore(t.Context(), t, scenario.BackendSim, explore.Config{Strict: true}))
 	if len(known) != 1 {
-		t.Errorf("one limitation has the IDs %q", known)
+		t.Fatalf("one limitation has the IDs %q", known)
 	}
 	wantVerdict(t, correct.explore(t.Context(), t, scenario.BackendSim, explore.Config{Strict: true, Accepted: known}), verdict.OK)
 	rapid.Check(t, func(t *rapid.T) {
