@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
@@ -16,6 +17,11 @@ const TailSize = 8 << 10
 type Tail struct {
 	mu   sync.Mutex
 	kept []byte
+	// said follows all the lines, because a long stack trace may push its message out of kept.
+	said lastwords.Log
+	keys redact.KeyFilter
+	// line is the beginning of the line that is being written.
+	line []byte
 }
 
 // Write implements io.Writer. It never fails.
@@ -25,6 +31,13 @@ func (t *Tail) Write(p []byte) (int, error) {
 	t.kept = append(t.kept, p...)
 	if over := len(t.kept) - TailSize - redact.Reach; over > 0 { // a secret may begin before what is shown
 		t.kept = append(t.kept[:0], t.kept[over:]...)
+	}
+	for part := range bytes.Lines(p) {
+		t.line = append(t.line, part[:min(len(part), TailSize-len(t.line))]...)
+		if bytes.HasSuffix(part, []byte("\n")) {
+			t.said.Add(t.keys.Line(string(t.line)))
+			t.line = t.line[:0]
+		}
 	}
 	return len(p), nil
 }
@@ -45,3 +58,19 @@ func (t *Tail) String() string {
 	secrets := redact.FromProcess()
 	return strings.TrimSpace(secrets.String(secrets.Slice(kept, max(0, len(kept)-TailSize), len(kept))))
 }
+
+// Message returns the line of the output that most likely says why the process has failed, without
+// secrets.
+func (t *Tail) Message() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	// The last line may not have ended, so add it only to a copy.
+	said := t.said.Clone()
+	keys := t.keys
+	said.Add(keys.Line(string(t.line)))
+	return redact.FromProcess().String(said.Message())
+}
+
+// Quote returns the message and the last lines of the output, for the end of an error message; see
+// lastwords.Quote.
+func (t *Tail) Quote(whose string) string { return lastwords.Quote(whose, t.String(), t.Message()) }

@@ -29,3 +29,13 @@ func TestTailFindsTextThatItMasks(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestTailKeepsTheMessageOfALongTrace(t *testing.T) {
+	t.Setenv("TAIL_PASSWORD", "QQQQQQQQ")
+	var tail Tail
+	fmt.Fprint(&tail, "SqlException: wrong ")
+	fmt.Fprint(&tail, "QQQQQQQQ", strings.Repeat("\n\tat a.B.readError(B.java:1)", TailSize/10))
+	if got := tail.Quote("program"); !strings.Contains(got, "SqlException: wrong xxxxx\n") || len(got) > 1000 {
+		t.Errorf("got %q", got)
+	}
+}

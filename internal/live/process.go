@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
@@ -171,6 +172,9 @@ func (p *Process) keepStray(text []byte) {
 // Output returns the program's last output: standard error, and the stray lines that Receive has skipped.
 func (p *Process) Output() string { return p.output.String() }
 
+// Quote returns the program's last lines and its message, for the end of an error; see lastwords.Quote.
+func (p *Process) Quote(whose string) string { return p.output.Quote(whose) }
+
 // Stray returns the first line on standard output that was no protocol message, or "".
 func (p *Process) Stray() string {
 	p.mu.Lock()
@@ -201,10 +205,15 @@ func (p *Process) readError(err error) error {
 	return p.withOutput(fmt.Errorf("exited unexpectedly: %w", p.result))
 }
 
-// withOutput appends the program's last output to err.
+// withOutput appends the program's own message to err. If the program has printed more than that, such
+// as a stack trace, its last lines follow.
 func (p *Process) withOutput(err error) error {
-	if output := p.Output(); output != "" {
-		return fmt.Errorf("%w; stderr:\n%s", err, output)
+	message := lastwords.Cut(p.output.Message())
+	if message != "" {
+		err = fmt.Errorf("%w; stderr:\n%s", err, message)
+	}
+	if p.Output() != message {
+		err = fmt.Errorf("%w%s", err, p.Quote("program"))
 	}
 	return err
 }

@@ -106,8 +106,9 @@ func TestSharedCloseDropsOnceAndNeverBlocks(t *testing.T) {
 
 func TestSharedFailureReachesEveryChannel(t *testing.T) {
 	for script, want := range map[string]string{
-		`echo no memory >&2; exit 3`:       "exited unexpectedly: exit status 3; stderr:\nno memory",
-		`echo '{"type":"ok","id":1}'; cat`: "without the channel of a client",
+		`echo no memory >&2; exit 3`:                          "exited unexpectedly: exit status 3; stderr:\nno memory",
+		`printf 'Error: full\n  at f (a.js:1)\n' >&2; exit 3`: "stderr:\nError: full\nlast output of the program:",
+		`echo '{"type":"ok","id":1}'; cat`:                    "without the channel of a client",
 	} {
 		s := Share(startShell(t, `read -r l; echo "$l"; `+script))
 		first, second := s.Open(), s.Open()

@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -214,8 +215,9 @@ func joinWords[S ~string](words []S) string {
 	return strings.Join(all, ", ")
 }
 
-// clean removes secrets and control characters from untrusted text.
-func clean(text string) string { return humanize.Line(redact.String(text)) }
+// clean removes secrets and control characters from untrusted text, and puts it on one line. Of a program's
+// last output it keeps only the message.
+func clean(text string) string { return humanize.Line(lastwords.Brief(redact.String(text))) }
 
 func cleanAll(texts []string) (all []string) {
 	for _, text := range texts {

@@ -43,7 +43,7 @@ var layers = []layer{
 	{dir: "internal/symptomtext", only: []string{"linearizability/verdict"}},
 	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "internal/limits"}, external: true},
 	{dir: "locktest/subject", only: []string{"lock", "history"}},
-	{dir: "internal/subjects", only: []string{"internal/redact", "lock", "history", "locktest/subject"}, external: true},
+	{dir: "internal/subjects", only: []string{"internal/redact", "internal/lastwords", "lock", "history", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault", "internal/drift"}},
 	{dir: "internal/simlog", only: []string{"lock", "fault", "internal/wire", "sim"}},
 	{dir: "internal/live", only: []string{"internal", "internal/drift", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},

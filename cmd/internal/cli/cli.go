@@ -19,12 +19,14 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 
 // Line formats a diagnostic as one line, without secrets or control characters.
 func Line(text string) string {
-	return humanize.Line(strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(strings.TrimSpace(redact.String(text))))
+	text = strings.TrimSpace(lastwords.Brief(redact.String(text)))
+	return humanize.Line(strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(text))
 }
 
 // ErrorLine is Line for an error.
@@ -39,8 +41,8 @@ func ErrorLine(err error) string {
 // details matches the start of the part of an error that has several lines.
 var details = regexp.MustCompile(`\n(note:|last output of) `)
 
-// errorText is like ErrorLine, but keeps the lines of notes and of a program's output.
-func errorText(err error) string {
+// ErrorText is like ErrorLine, but keeps the lines of notes and of a program's output.
+func ErrorText(err error) string {
 	message := redact.String(err.Error())
 	at := details.FindStringIndex(message)
 	if at == nil {

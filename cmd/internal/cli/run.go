@@ -49,7 +49,7 @@ func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, root.Name()+": interrupted before there was a result")
 		return exitInterrupted
 	}
-	fmt.Fprintln(stderr, root.Name()+":", errorText(err))
+	fmt.Fprintln(stderr, root.Name()+":", ErrorText(err))
 	return exitCannotRun
 }
 

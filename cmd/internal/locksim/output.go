@@ -156,7 +156,7 @@ func (o *output) finish(sections []report.Section) error {
 	o.addError(o.files.Close())
 	for _, p := range sections {
 		if p.NotRun != nil && !p.NotRun.Interrupted {
-			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, cli.ErrorLine(p.NotRun.Err))
+			fmt.Fprintf(o.stderr, "locksim: %s on %s could not be run: %s\n", p.NotRun.Subject, p.NotRun.Backend, cli.ErrorText(p.NotRun.Err))
 		}
 	}
 	for _, e := range o.errs {

@@ -103,13 +103,13 @@ func (i image) startContainer(ctx context.Context) (*runningContainer, error) {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		output := c.out.String()
+		output := c.out.Quote("container")
 		_ = c.stop()
 		switch {
 		case local.IsMissing(err):
 			return nil, err
 		case output != "":
-			err = fmt.Errorf("%w; output:\n%s", err, output)
+			err = fmt.Errorf("%w%s", err, output)
 		}
 		return nil, i.wrapError(err)
 	}

@@ -94,5 +94,5 @@ func (c *childProcess) exitError() error {
 	if err == nil {
 		err = errors.New("exited unexpectedly")
 	}
-	return fmt.Errorf("%w; output:\n%s", err, c.out)
+	return fmt.Errorf("%w%s", err, c.out.Quote("server"))
 }

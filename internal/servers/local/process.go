@@ -182,7 +182,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 		case <-local.done:
 		case <-ctx.Done():
 			local.quit(p.quit, processStopTimeout)
-			return fmt.Errorf("%w; output:\n%s", err, local.out)
+			return fmt.Errorf("%w%s", err, local.out.Quote("server"))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -166,8 +167,8 @@ func (c *Client) timeoutError(request protocol.RequestType) error {
 			"make it return on cancellation, give the library a timeout, or define only try_acquire"
 	}
 	message := fmt.Sprintf("did not answer %q within %s; %s", request, timeoutSlices*timeoutSlice, remedy)
-	if t, ok := c.transport.(interface{ Output() string }); ok && t.Output() != "" {
-		message += "; last output:\n" + t.Output()
+	if t, ok := c.transport.(interface{ Output() string }); ok {
+		message += lastwords.Quote("program", t.Output(), "")
 	}
 	return &Error{errors.New(message)}
 }

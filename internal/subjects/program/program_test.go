@@ -352,7 +352,7 @@ func TestProtocolViolationFailsRun(t *testing.T) {
 		`speaks version 2 of the subject protocol`:   func(protocol.Request) []string { return []string{`{"type":"ok","id":ID,"protocol":2}`} },
 		`failed to start: no licence`:                func(protocol.Request) []string { return []string{`{"type":"error","id":ID,"message":"no licence"}`} },
 		`did not answer "init" within 10s`:           func(protocol.Request) []string { return nil },
-		"event loop; last output:\nlast words":       func(protocol.Request) []string { return nil },
+		"last output of the program:\nlast words":    func(protocol.Request) []string { return nil },
 		`wrote an invalid message`:                   respondWith("Hello, world!"),
 		`unknown field "vaild_ns"`:                   respondWith(`{"type":"ok","id":ID,"vaild_ns":5}`),
 		`responded to a request that was never sent`: respondWith(`{"type":"ok","id":77}`),

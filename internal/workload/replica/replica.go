@@ -17,6 +17,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/redact"
@@ -154,7 +155,7 @@ var portInUse = regexp.MustCompile(`(?i)address already in use|EADDRINUSE`)
 // runOnce starts one process, waits for its exit, and adds the exit to the history. It returns an
 // error only if the probe cannot go on; a process that fails is merely recorded.
 func (r *Replica) runOnce(ctx context.Context) error {
-	said := new(lastWords)
+	said := new(lastwords.Log)
 	p, err := r.launch(said)
 	if p == nil {
 		return err
@@ -169,7 +170,7 @@ func (r *Replica) runOnce(ctx context.Context) error {
 		e.Detail = "is killed"
 	} else if p.Result() != nil {
 		e.Phase = history.Fail
-		e.Detail = strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said), ": ")
+		e.Detail = strings.TrimSuffix(fmt.Sprintf("exits: %v: %v", p.Result(), said.Message()), ": ")
 	}
 	r.Note(e)
 	if e.Phase == history.Fail && portInUse.MatchString(p.Output()) {
@@ -183,8 +184,8 @@ func (r *Replica) runOnce(ctx context.Context) error {
 // nor an error.
 //
 // Each line that the process prints goes to hooks.Line. If the hook asks for the line to be
-// recorded, and the line is not blank, the line is added to the history and passed to said.add.
-func (r *Replica) launch(said *lastWords) (*live.Process, error) {
+// recorded, and the line is not blank, the line is added to the history and passed to said.Add.
+func (r *Replica) launch(said *lastwords.Log) (*live.Process, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
 	if !r.wanted.Load() {
@@ -201,7 +202,7 @@ func (r *Replica) launch(said *lastWords) (*live.Process, error) {
 		text := keys.Line(line)
 		if op, record := r.hooks.Line(r, line); record && strings.TrimSpace(line) != "" {
 			r.Note(history.Event{Op: op, Phase: history.Info, Detail: text})
-			said.add(text)
+			said.Add(text)
 		}
 	})
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -319,31 +320,8 @@ func setupError(format string, args ...any) error {
 // get the heading "last output of the X", where X is the argument "whose". The result is "" if p is
 // nil or has printed nothing.
 func lastOutput(whose string, p *live.Process) string {
-	const shown = 8
-	if p == nil || p.Output() == "" {
+	if p == nil {
 		return ""
 	}
-	lines := strings.Split(p.Output(), "\n")
-	return "\nlast output of the " + whose + ":\n" + strings.Join(lines[max(0, len(lines)-shown):], "\n")
+	return p.Quote(whose)
 }
-
-// A lastWords watches the output of a process, and keeps the line that most likely explains why the
-// process failed.
-type lastWords struct {
-	line      string // the last line so far
-	errorLine string // the last line that matches errorWord, or ""
-}
-
-// errorWord matches a line of output that looks like an error message.
-var errorWord = regexp.MustCompile(`(?i)error|exception|fail|fatal|panic`)
-
-// add takes note of the next line of output.
-func (l *lastWords) add(line string) {
-	l.line = strings.TrimSpace(line)
-	if errorWord.MatchString(line) {
-		l.errorLine = l.line
-	}
-}
-
-// String returns the last line that looks like an error message, or the very last line if none does.
-func (l *lastWords) String() string { return cmp.Or(l.errorLine, l.line) }
