@@ -101,7 +101,8 @@ func adoptPromises(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline
 }
 
 // asSymptom returns the symptom for the broken promise p. p.Events lists the events that show the
-// failure, and the symptom is attributed to the client of the last of them.
+// failure, and the symptom is attributed to the client of the last of them that is not later than the
+// failure. Later events, such as the release of the other holder, only complete the picture.
 func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	s := verdict.Symptom{
 		Kind:      verdict.SymptomKind(p.Name),
@@ -114,8 +115,10 @@ func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) v
 		At:        time.Duration(p.At),
 		Events:    p.Events,
 	}
-	if len(p.Events) > 0 {
-		s.Client = t.Index.Events[p.Events[len(p.Events)-1]].Client
+	for n, i := range p.Events {
+		if e := &t.Index.Events[i]; n == 0 || e.At <= p.At {
+			s.Client = e.Client
+		}
 	}
 	return s
 }

@@ -189,7 +189,7 @@ func workResumes(p *timeline.Pass) {
 					p.LastEvent(0, at, history.OpStart, history.OpExit),
 					p.LastEvent(1, at, history.OpStart, history.OpExit),
 				}
-				p.Report(s, events, "did not work for %s without a fault, nor did any other replica", idle)
+				p.Report(s, events, "did not work for %s, although no fault was active and no other replica worked", idle)
 			}
 		}
 		last = next

@@ -125,12 +125,14 @@ func (x *checker) stuck(l *index.Lock, idle idleTime, p *history.Params) {
 	from, to := max(idle.from.at, p.HealAt), idle.to.at
 	bound := progressBound(p)
 	free := "free"
+	granted := "being granted"
 	if p.Promises.Holders > 1 {
 		free = fmt.Sprintf("held by fewer than %d", p.Promises.Holders)
+		granted = "filling up" // its other permits may have been granted meanwhile
 	}
 	x.violate(l.Name, from, to-from, []int{idle.from.event, idle.to.event},
-		"%s was %s and requested for %s (%s-%s) without being granted, limit %s%s", l.Name, free, index.Text(to-from),
-		index.Text(from), index.Text(to), index.Text(bound), x.errorNote(l))
+		"%s was %s and requested for %s (%s-%s) without %s, limit %s%s", l.Name, free, index.Text(to-from),
+		index.Text(from), index.Text(to), granted, index.Text(bound), x.errorNote(l))
 }
 
 // idleLock returns the intervals in which a client asked for l while nobody held it. It ignores

@@ -381,7 +381,7 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	s.Kind = verdict.LateWork
 	s.Client = stale.Client
 	s.At = stale.To
-	s.Note = "both work for " + workTime(s.Size)
+	s.Note = fmt.Sprintf("still works after c%d has taken over", successor.Client)
 	s.Detail = fmt.Sprintf("c%d still worked %s after c%d had taken over",
 		stale.Client, workTime(stale.To-successor.From), successor.Client)
 	return s

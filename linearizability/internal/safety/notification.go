@@ -168,8 +168,7 @@ func workEndsWithLease(p *timeline.Pass) {
 			continue
 		}
 
-		s := verdict.Symptom{Kind: verdict.LateWork, Client: h.Client, At: last}
-		s.Note = "works without a lease for " + workTime(p.Running(max(ended, h.From), last, p.Pauses(h.Client)...))
+		s := verdict.Symptom{Kind: verdict.LateWork, Note: "works without a lease", Client: h.Client, At: last}
 		// The late work is graded as a limitation if the replica had an excuse when its lease ended.
 		// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
 		// pause. When c0 resumes, it does the work, and no lock could have prevented that. A server
