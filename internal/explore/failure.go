@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/registry"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -23,6 +24,8 @@ type failure struct {
 	// first is the index in entry.runs of the first of those runs. The fields below describe that run.
 	first   int
 	symptom verdict.Symptom
+	// blamed is the probe without the faults that came after the symptom.
+	blamed script.Probe
 	// mechanism is the name that the workload has given to the failure.
 	mechanism workload.Mechanism
 	// features are the unusual calls that preceded the symptom; see featuresOf.
@@ -39,7 +42,15 @@ type sighting struct {
 // newFailure returns the failure for the symptom s of r, which is about to become the next run of x. The
 // caller adds the sighting.
 func newFailure(x *entry, r *executor.Result, s verdict.Symptom) *failure {
-	return &failure{entry: x, first: len(x.runs), symptom: s, mechanism: namerOf(r).Name(r, s), features: featuresOf(r, s)}
+	sighted, earliest := workload.FirstSighting(r, s)
+	return &failure{
+		entry:     x,
+		first:     len(x.runs),
+		symptom:   s,
+		blamed:    *sighted.Scenario.Probe,
+		mechanism: namerOf(r).Name(sighted, earliest),
+		features:  featuresOf(sighted, earliest),
+	}
 }
 
 // namerOf returns what names the failures of r.

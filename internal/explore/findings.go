@@ -13,7 +13,6 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/symptomtext"
@@ -128,11 +127,7 @@ func (g *group) accompanies(graver *group) bool {
 // "release/late/two-holders:release/2/delay-request:GET,DEL".
 func (e *engine) id(f *failure) string {
 	m := f.mechanism
-	p := f.entry.probe
-	if m.Trigger == workload.NoFault {
-		// The probe's fault is not to blame, so it is chance which probe has shown the failure.
-		p = script.Probe{Script: p.Script}
-	}
+	p := f.blamed
 	namedAfterScript := m.Trigger == workload.NoFault && strings.TrimSuffix(m.Call, workload.ReuseSuffix) == p.Name()
 	if !f.isBug() || namedAfterScript {
 		return m.Kind()
@@ -184,16 +179,17 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 
 // describeSymptom returns a finding, without an ID, for the symptom s of the run r.
 func describeSymptom(r *executor.Result, s verdict.Symptom) finding.Finding {
+	sighted, s := workload.FirstSighting(r, s)
 	f := finding.Finding{Grade: s.Grade, Run: r, Probes: []*executor.Result{r}, Symptom: s, Shown: 1, Runs: 1}
 	namer := namerOf(r)
-	switch m := namer.Name(r, s); {
+	switch m := namer.Name(sighted, s); {
 	case m.Undeclared():
 		f.Title = symptomtext.Describe(s.Kind).Title + ", which only a declaration would allow"
 		f.Advice = declarationAdvice(m.Declare)
 	case r.Scenario.Probe.Script == "": // a history that was recorded elsewhere names no script and no fault
 		f.Title = symptomtext.Describe(s.Kind).Title
 	default:
-		f.Title, f.Advice = namer.Describe(r, s)
+		f.Title, f.Advice = namer.Describe(sighted, s)
 	}
 	return f
 }
@@ -279,6 +275,7 @@ func (e *engine) summarize() *Summary {
 		e.NoteNotTested(f, e.Unsupported[f])
 	}
 	s.Server = e.Server
+	s.Contract = e.subject.ContractFor(e.scenario.Promises(e.subject))
 	s.Profile = e.Profile
 	s.Calls = e.Calls
 	s.Coverage = e.Coverage

@@ -24,6 +24,11 @@ func (e *engine) resultOf(p script.Probe, symptoms ...verdict.Symptom) *executor
 	r := &executor.Result{Scenario: e.scenarioOf(p), Outcome: &executor.Outcome{Status: executor.ProbeOK}}
 	r.Verdict.Symptoms = symptoms
 	r.Verdict.Properties = []verdict.Property{{Name: verdict.CallReturns, Class: verdict.Liveness}}
+	for _, f := range []fault.Fault{p.Fault, p.Second.Fault} {
+		if f.Effect != "" {
+			r.History = append(r.History, history.Event{Op: history.OpFault, Phase: history.Invoke, Fault: &f})
+		}
+	}
 	if slices.ContainsFunc(symptoms, verdict.Symptom.Violates) {
 		r.Outcome.Status = executor.ProbeViolation
 	} else if slices.ContainsFunc(symptoms, isUndecided) {
@@ -77,7 +82,7 @@ func TestFaultIsNotBlamedForACanceledWait(t *testing.T) {
 		e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck, At: 2}
 		e.addFailure(script.Probe{Script: "A.acquire+B.wait+B.cancel"}, stuck)
 		r := e.resultOf(script.Probe{Script: "A.acquire+pass", Fault: fault.Fault{Effect: fault.ClockOffset}}, stuck)
-		r.History = history.Events{{Op: op, At: 1}}
+		r.History = append(r.History, history.Event{Op: op, At: 1})
 		e.Adopt(r)
 		if s := e.summarize(); len(s.Findings) != want {
 			t.Errorf("after a %s: findings %+v", op, s.Findings)

@@ -24,6 +24,8 @@ type Summary struct {
 	Library string
 	// Server is the name and version of the server.
 	Server string
+	// Contract is what a library declares. The contract of an application is in the Params of its runs.
+	Contract history.Contract
 	// Profile is what was measured about the subject.
 	Profile history.Profile
 	// Calls are the victim's requests without faults, in the order of the scripts.

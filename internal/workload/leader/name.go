@@ -87,7 +87,7 @@ func (Workload) Grouping() workload.Grouping {
 // represented by the symptom s of the run r.
 func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	p := *r.Scenario.Probe
-	cause := causeOf(p)
+	cause := causeOf(p, r.Params.Contract)
 	unlocked := cause + " lets a replica work without the lock"
 	idle := cause + " leaves nobody working"
 	switch {
@@ -99,7 +99,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 			"Give the application's lease with --ttl, or check the expiry that it sends to the server."
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
-	case p.Fault.Effect == fault.KillMain:
+	case p.Fault.Effect == fault.KillMain && (s.Kind != verdict.Stuck || !p.Profile.Permanent):
+		// If the lock outlasts even the crash of a whole replica, the children are not why it is stuck.
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. " +
 				"If a container or systemd sees to that, accept this finding in a baseline."
@@ -118,7 +119,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	case faultinfo.Impact(p.Fault) == faulttable.BreaksContract:
 		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
 	case s.Kind == verdict.StaleHolder:
-		return cause + " holds up the work: " + s.Note,
+		return cause + " holds up the work beyond the lease",
 			"Work that is under way cannot be stopped. If that is unsafe, use fencing tokens."
 	case !p.HasFault():
 		return "A replica works without the lock, with no fault",
@@ -144,8 +145,12 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		"counted from the last renewal that succeeded, and as soon as the lock is lost."
 }
 
-// causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby".
-func causeOf(p script.Probe) string {
+// causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby". The
+// contract c says whether the application's lock has a lease.
+func causeOf(p script.Probe, c history.Contract) string {
+	// The lock's requests are all those that are not known to be work. They are called renewals only
+	// if there is a lease to renew, and if they do not simply make up the rest of a job.
+	renews := c.Lease == history.Renewed && !p.Profile.Work.Job
 	cause := cmp.Or(faultinfo.Noun(p.Fault), "a start without any fault")
 	switch {
 	case p.Point.Step == Starting:
@@ -156,8 +161,10 @@ func causeOf(p script.Probe) string {
 		cause += " in a standby"
 	case p.Fault.Class == fault.WorkRequests:
 		cause += " during the work"
-	case p.Fault.Class == fault.LockRequests:
+	case p.Fault.Class == fault.LockRequests && renews:
 		cause += " during a renewal"
+	case p.Fault.Class == fault.LockRequests:
+		cause += " while the lock is held"
 	}
 	if p.Reaction == replica.Terminated {
 		cause = faultinfo.Noun(fault.Fault{Effect: fault.Terminate}) + " during " + cause

@@ -52,3 +52,18 @@ func TestAdviceToStopIsForLeaders(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALeaseIsRenewed(t *testing.T) {
+	for _, c := range []struct {
+		lease     history.LeaseKind
+		job, want bool
+	}{{history.Renewed, false, true}, {history.Renewed, true, false}, {"", false, false}} {
+		r := &executor.Result{}
+		r.Params.Contract.Lease = c.lease
+		r.Scenario.Probe = &script.Probe{Fault: fault.Fault{Effect: fault.Crash, Trigger: fault.Trigger{Class: fault.LockRequests}}}
+		r.Scenario.Probe.Profile.Work.Job = c.job
+		if title, _ := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.Stuck}); strings.Contains(title, "renewal") != c.want {
+			t.Errorf("%+v: %s", c, title)
+		}
+	}
+}

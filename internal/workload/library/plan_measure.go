@@ -43,7 +43,13 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 
 // The method measure runs the samples that measure the lock, and stores the result in e.Profile. It
 // sets e.Incomplete if the host was too busy, or if the profile contradicts the contract.
-func (e *planner) measure(ctx context.Context) error {
+func (e *planner) measure(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			// A report would present half a profile as a fact, and say that the lease is not renewed, for example.
+			e.Profile = history.Profile{}
+		}
+	}()
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
 		e.Incomplete = ""

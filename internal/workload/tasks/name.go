@@ -6,7 +6,6 @@ package tasks
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/fault"
@@ -32,27 +31,23 @@ const taskCall = "task"
 // them apart, because they harm a task in different ways and so are separate problems.
 const crashed workload.Trigger = "crashed"
 
-// taskFault returns the fault that is blamed for the symptom s of the run r. That is normally the
-// probe's fault. It is the zero Fault if the symptom came before the fault began.
+// taskFault returns the fault that is blamed for a symptom of the probe p. That is normally the
+// probe's fault.
 //
 // In a probe with the reaction replica.Terminated, the fault only delays a reply, so that the script
 // can send SIGTERM while the victim waits for that reply. The signal is then blamed, and not the
 // delay.
-func taskFault(r *executor.Result, s verdict.Symptom) fault.Fault {
-	switch p := r.Scenario.Probe; {
-	case !slices.ContainsFunc(r.History, func(e history.Event) bool { return e.Op == history.OpFault && e.Time() <= s.At }):
-		return fault.Fault{}
-	case p.Reaction == replica.Terminated:
+func taskFault(p *script.Probe) fault.Fault {
+	if p.Reaction == replica.Terminated {
 		return fault.Fault{Effect: fault.Terminate}
-	default:
-		return p.Fault
 	}
+	return p.Fault
 }
 
 // Name returns the mechanism of the symptom s of the run r. The mechanism says which kind of fault is
 // to blame, but not in which step that fault began; see taskCall.
 func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
-	f := taskFault(r, s)
+	f := taskFault(r.Scenario.Probe)
 	kills := map[fault.Effect]workload.Trigger{
 		fault.Crash:     crashed,
 		fault.KillMain:  crashed,
@@ -92,7 +87,7 @@ var taskMoments = map[string]string{
 // Describe returns the title of a finding, and advice on what to do about it. The finding is
 // represented by the symptom s of the run r.
 func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
-	f := taskFault(r, s)
+	f := taskFault(r.Scenario.Probe)
 	words := symptomtext.Describe(s.Kind)
 	title = words.Title + ", without any fault"
 	if cause := faultinfo.Noun(f); cause != "" {

@@ -1,0 +1,85 @@
+package explore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// firesAt returns the event with which a fault fires.
+func firesAt(at time.Duration, f fault.Fault) history.Event {
+	return history.Event{At: int64(at), Client: f.Target, Op: history.OpFault, Phase: history.Invoke, Fault: &f}
+}
+
+// The time of the symptom is the end of the overlap, which comes after the fault in both cases.
+func TestFaultIsBlamedOnlyIfTheOverlapBeganAfterIt(t *testing.T) {
+	cut := fault.Fault{Effect: fault.Partition}
+	for rivalFrom, want := range map[time.Duration]string{time.Second: "with no fault", 6 * time.Second: "A partition"} {
+		r := &executor.Result{History: history.Events{firesAt(5*time.Second, cut)}}
+		profile := history.Profile{Work: history.Work{Every: history.Duration(100 * time.Millisecond)}}
+		r.Params = history.Params{Kind: history.KindLeader, TTL: time.Second, End: 9 * time.Second, Clients: 2, Profile: &profile}
+		r.Scenario.Probe = &script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: cut, Profile: profile}
+		for client, from := range []time.Duration{time.Millisecond, rivalFrom} {
+			r.History = append(r.History, history.Event{At: int64(from), Client: client, Op: history.OpStart, Phase: history.Info})
+			for at := from; at < r.Params.End; at += 100 * time.Millisecond {
+				r.History = append(r.History, history.Event{At: int64(at), Client: client, Op: history.OpWork, Phase: history.Info})
+			}
+		}
+		historytest.Sort(r.History)
+		Check(t.Context(), r)
+		all := Findings(r)
+		if len(all) != 1 || !strings.Contains(all[0].Title, want) {
+			t.Fatalf("want %q, got %+v of %+v", want, all, r.Verdict)
+		}
+		if s := all[0].Symptom; (s.At < 5*time.Second) != (rivalFrom < 5*time.Second) {
+			t.Errorf("%s: the story ends at %s", all[0].Title, s.At)
+		}
+	}
+}
+
+func TestLaterFaultIsInNoName(t *testing.T) {
+	reset := fault.Fault{Effect: fault.ResetReply, Trigger: fault.Trigger{Nth: 1}}
+	pause := fault.Fault{Effect: fault.Pause}
+	crash := fault.Fault{Effect: fault.Crash, Target: 2}
+	sigterm := fault.Fault{Effect: fault.Terminate}
+	twoFaults := script.Probe{Script: "A.acquire", Fault: reset, Second: script.Second{Index: 1, Fault: reset}}
+	ofTask := script.Probe{Script: "in-turn", Point: script.Point{Step: "work"}, Fault: pause, Reaction: "terminate"}
+	for _, c := range []struct {
+		kind          history.Kind
+		probe         script.Probe
+		before, after []fault.Fault
+		want          string
+	}{
+		{history.KindLibrary, twoFaults, nil, nil, "A.acquire/no-fault/"},
+		{history.KindLibrary, twoFaults, nil, []fault.Fault{reset, reset}, "A.acquire/no-fault/"},
+		{history.KindLibrary, twoFaults, []fault.Fault{reset}, []fault.Fault{reset}, "acquire/interrupted/"},
+		{history.KindLibrary, twoFaults, []fault.Fault{reset, reset}, nil, "second-fault/interrupted/"},
+		{history.KindTasks, ofTask, nil, []fault.Fault{pause, sigterm}, "task/no-fault/"},
+		{history.KindTasks, ofTask, []fault.Fault{crash}, []fault.Fault{pause, sigterm}, "task/crashed/"},
+		{history.KindTasks, ofTask, []fault.Fault{pause}, []fault.Fault{sigterm}, "task/late/"},
+		{history.KindTasks, ofTask, []fault.Fault{pause, sigterm}, nil, "task/canceled/"},
+	} {
+		e := testEngine()
+		r := e.resultOf(c.probe, verdict.Symptom{Kind: verdict.TwoHolders, At: 2})
+		r.Params.Kind = c.kind
+		r.Params.Profile = &history.Profile{}
+		r.History = nil
+		for _, f := range c.before {
+			r.History = append(r.History, firesAt(1, f))
+		}
+		for _, f := range c.after {
+			r.History = append(r.History, firesAt(3, f))
+		}
+		e.Adopt(r)
+		if f := e.summarize().Findings[0]; !strings.HasPrefix(f.ID, c.want) || c.before == nil && strings.Count(f.ID, "/") > 2 {
+			t.Errorf("after %v and before %v: %s (%s), want %s", c.before, c.after, f.ID, f.Title, c.want)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package workload
+
+// This file decides which faults of a probe may be blamed for a symptom.
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// FirstSighting returns the symptom s of the run r as it first showed, and a copy of r whose probe has
+// only the faults that had fired by then. A later fault cannot be the cause, so a Namer must be given
+// these results instead of r and s.
+//
+// The time s.At is not enough to tell what came first. For example, c0 and c1 both work from the
+// start, c0 crashes at 5s, and s.At is the end of their overlap. So FirstSighting checks the history
+// as it stood just before each fault, and returns the first such symptom that it finds.
+func FirstSighting(r *executor.Result, s verdict.Symptom) (*executor.Result, verdict.Symptom) {
+	if !r.Scenario.Probe.HasFault() {
+		return r, s
+	}
+	var before, after []fault.Fault
+	for _, e := range r.History {
+		if e.Op != history.OpFault || e.Phase != history.Invoke {
+			continue
+		}
+		if e.Time() <= s.At {
+			s = shownBefore(r, s, e.Time())
+		}
+		// The symptom s may now be an earlier one, so compare the times again.
+		if e.Time() <= s.At {
+			before = append(before, *e.Fault)
+		} else {
+			after = append(after, *e.Fault)
+		}
+	}
+	p := withOnly(*r.Scenario.Probe, before, r.Params.HasReplicas())
+	if slices.ContainsFunc(after, hasEffect(fault.Terminate)) {
+		// One reaction is itself a fault: the victim gets SIGTERM while the probe's fault lasts.
+		p.Reaction = script.Stays
+	}
+	sighted := *r
+	sighted.Scenario.Probe = &p
+	return &sighted, s
+}
+
+// shownBefore returns a symptom like s that the history of r shows before the given time, or else s. A
+// symptom that a stall may explain does not count. The events that the result cites are those of r.
+func shownBefore(r *executor.Result, s verdict.Symptom, at time.Duration) verdict.Symptom {
+	end := at - 1
+	if end < 0 {
+		return s
+	}
+	part := *r
+	part.History = r.History[:slices.IndexFunc(r.History, func(e history.Event) bool { return e.Time() > end })]
+	part.Params.End = end
+	part.Params.HealAt = min(r.Params.HealAt, end)
+	part.Outcome = new(executor.Outcome)
+	Judge(context.Background(), &part)
+	for _, o := range part.Verdict.Symptoms {
+		sameExcuse := o.Grade == s.Grade && o.Lacks == s.Lacks && o.Declare == s.Declare
+		if o.Kind == s.Kind && sameExcuse && !o.Undecided {
+			return o
+		}
+	}
+	return s
+}
+
+// withOnly returns the probe p without the faults that are not among those that have fired, and
+// without what the probe does about them. ofApplication says whether the subject is an application.
+func withOnly(p script.Probe, fired []fault.Fault, ofApplication bool) script.Probe {
+	first := slices.IndexFunc(fired, hasEffect(p.Fault.Effect))
+	if first < 0 {
+		rest := script.Probe{Script: p.Script, Strict: p.Strict, Profile: p.Profile}
+		if ofApplication && len(fired) > 0 {
+			// The script has killed a replica to prepare for the probe's fault, and that was enough. (In the
+			// script of a library, a crash is one of the calls, and is named as such.)
+			rest.Fault = fired[0]
+			rest.Point.Step = p.Script
+		}
+		return rest
+	}
+	if !slices.ContainsFunc(fired[first+1:], hasEffect(p.Second.Fault.Effect)) {
+		p.Second = script.Second{}
+	}
+	return p
+}
+
+// hasEffect returns a test for faults with the given effect. The faults of a probe are recognized by
+// their effects alone, because a script may choose their targets as it runs.
+func hasEffect(effect fault.Effect) func(fault.Fault) bool {
+	return func(f fault.Fault) bool { return f.Effect == effect }
+}
