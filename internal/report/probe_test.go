@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -447,5 +448,33 @@ func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
 	}
 	if !strings.Contains(text, f.Title+" (unconfirmed)") || strings.Contains(text, "no violation") {
 		t.Errorf("the summary hides the finding:\n%s", text)
+	}
+}
+
+func TestWarningHasAStoryBesideAViolation(t *testing.T) {
+	s := probeSummary()
+	i := slices.IndexFunc(s.Findings, func(f finding.Finding) bool { return f.Grade == verdict.GradeWarning })
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "=> "+s.Findings[i].Symptom.Note) {
+		t.Error(text)
+	}
+}
+
+func TestRunWithoutProbesKnowsTheDeclaredLease(t *testing.T) {
+	s := probeSummary()
+	s.Probes = nil
+	s.Findings = nil
+	s.Interrupted = true
+	s.Contract.Lease = history.Fixed
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "a fixed lease") {
+		t.Error(text)
+	}
+}
+
+func TestTraceOfADeadProgramIsQuotedByItsMessage(t *testing.T) {
+	trace := "SqlException: deadlock" + strings.Repeat("\n\tat a.B.readError(B.java:1)", 50)
+	err := errors.New("it exited" + lastwords.Quote("program", trace, "SqlException: deadlock"))
+	text := terminalText(t, TerminalOptions{}, Section{NotRun: &NotRun{Err: err}})
+	if !strings.Contains(text, "deadlock") || strings.Contains(text, "readError") {
+		t.Error(text)
 	}
 }

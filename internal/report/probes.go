@@ -91,7 +91,7 @@ func probesView(s *explore.Summary) *view {
 	for _, n := range s.NotTested {
 		v.NotTested = append(v.NotTested, n.What+": "+n.Why)
 	}
-	v.probing = &probeData{Library: s.Library, Bounds: s.Coverage, Profile: s.Profile, Calls: s.Calls, Planned: s.Planned}
+	v.probing = &probeData{Library: s.Library, Bounds: s.Coverage, Contract: s.Contract, Profile: s.Profile, Calls: s.Calls, Planned: s.Planned}
 	covered, undecided := table{Title: "covered"}, v.addProbes(s.Probes)
 	if text := s.Coverage.String(); text != "" {
 		covered.add(text)
@@ -117,7 +117,7 @@ func (v *view) addProbes(probes []*executor.Result) []table {
 		if p.Status == executor.ProbeUnknown && len(first.Rows) == 0 {
 			first.add("-", p.Name+": "+c.message)
 		}
-		v.probing.Contract = cmp.Or(v.probing.Contract, r.Params.Contract)
+		v.probing.Contract = cmp.Or(r.Params.Contract, v.probing.Contract)
 		v.probing.Probes, v.Checks = append(v.probing.Probes, p), append(v.Checks, c)
 	}
 	return []table{first, undecided}

@@ -116,9 +116,7 @@ func (v *view) features(e *entry) bool {
 	if v.Sample != nil {
 		return e.Run == v.Sample
 	}
-	warns := e.Grade == verdict.GradeWarning && v.Verdict != verdict.Violation
-	grave := e.Grade == verdict.GradeViolation && !e.Accepted
-	return (grave || warns) && e.Number <= maxStories
+	return e.Grade != verdict.GradeLimitation && !e.Accepted && e.Number <= maxStories
 }
 
 func (t *terminal) finding(e *entry, withStory bool) {

@@ -5,9 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/faultinfo"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -23,6 +28,12 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 			r := &executor.Result{}
 			r.Params, r.History = readHistory(t, e.file)
 			for _, f := range findingsOf(t, r) {
+				// A contradiction is shown at the client whose response has revealed it.
+				then := f
+				then.Symptom.Events = slices.DeleteFunc(f.Cited(), func(i int) bool { return r.History[i].Time() != f.Symptom.At })
+				if s := f.Symptom; s.Kind == "lock-linearizability" && s.Note != "" && !slices.Contains(then.Clients(), s.Client) {
+					t.Errorf("%s: the story concludes at c%d, which did nothing then", f.Title, s.Client)
+				}
 				var shown []int
 				for _, l := range story.Of(f, 0).Lines {
 					shown = append(shown, l.Cited...)
@@ -33,6 +44,49 @@ func TestStoriesHaveCitedEvents(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Let each symptom of a probe come just before the probe's only fault. The finding must not blame that fault.
+func TestTitlesNameNoLaterFault(t *testing.T) {
+	late := fault.Fault{Effect: fault.Jitter, Amount: 1} // no history has this fault, and the checker excuses little for it
+	for _, e := range readEntries(t) {
+		if e.grade == "ok" || e.grade == "unknown" {
+			continue
+		}
+		t.Run(strings.TrimPrefix(e.file, "testdata/"), func(t *testing.T) {
+			t.Parallel()
+			r := &executor.Result{}
+			r.Params, r.History = readHistory(t, e.file)
+			if !r.Params.Kind.IsProbe() {
+				return
+			}
+			recorded := r.History
+			for i, f := range findingsOf(t, r) {
+				fires := history.Event{At: int64(f.Symptom.At + 1), Op: history.OpFault, Phase: history.Invoke, Fault: &late}
+				r.History = historytest.Sort(append(slices.Clone(recorded), fires))
+				r.Scenario.Probe = &script.Probe{Script: "A.acquire", Fault: late, Profile: *r.Params.Profile}
+				if title := explore.Findings(r)[i].Title; strings.Contains(strings.ToLower(title), faultinfo.Noun(late)) {
+					t.Errorf("%s: %s", title, f.Symptom.Detail)
+				}
+			}
+		})
+	}
+}
+
+// The story of a lock that makes no progress shows that a client was still asking for it.
+func TestStoriesOfProgressShowTheWaiter(t *testing.T) {
+	for _, e := range readEntries(t) {
+		if !strings.Contains(e.rules, "violation:progress") {
+			continue
+		}
+		r := &executor.Result{}
+		r.Params, r.History = readHistory(t, e.file)
+		f := findingsOf(t, r)[0]
+		asks := func(l *story.Line) bool { return strings.Contains(l.Text+l.Note(), "acquire starts") }
+		if f.Symptom.Kind == "progress" && !slices.ContainsFunc(story.Of(f, 14).Lines, asks) {
+			t.Errorf("%s: nobody asks for the lock", e.file)
+		}
 	}
 }
 

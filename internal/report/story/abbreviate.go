@@ -16,11 +16,14 @@ import (
 // An abbreviator rewrites the texts of one story so that they are short, and the same in every run. The name that
 // the harness made up for the lock of a probe becomes "lock", and a second one "lock2". A random id is named after the
 // client that made it up, as in "c0#1". A timestamp is shown relative to the first one, as in "T+1.002s".
+// The IDs of tasks stay as they are, whatever they look like, because the user needs them to search the program's logs.
 type abbreviator struct {
 	secrets *redact.Redactor
 	locks   []string
 	ids     map[string]string
 	epoch   time.Time
+	// ofTasks has the parts of the tasks' IDs that look like timestamps or random ids.
+	ofTasks map[string]bool
 	// values has the values of each field of a JSON record, up to two.
 	values map[string][]string
 }
@@ -33,19 +36,26 @@ var (
 	probeLock = regexp.MustCompile(`(?:` + namespacePattern + `[-_:/.]?)?(lock-\d{6,})`)
 	// randomID matches a UUID, a long hexadecimal number, or what a request log leaves of an id.
 	randomID  = regexp.MustCompile(`\b[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}\b|(?:0x)?[[:alnum:]]{4}\.\.[[:alnum:]]{4}|\b[[:xdigit:]]{8}\.\.\.|\b[[:xdigit:]]{16,}\b`)
-	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
+	timestamp = regexp.MustCompile(`\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+|,\d{3}\b)?(?:Z|[+-]\d\d(?::?\d\d)?)?|\b1[5-9]\d{8}(?:\.\d+|(?:\d{3}){0,3})\b`)
 	jsonField = regexp.MustCompile(`"(\w+)":("[^"]*"|[\w.+-]+),?`)
 	jsonKey   = regexp.MustCompile(`,?"\w+":`)
 )
 
-// newAbbreviator returns an abbreviator for the locks and the requests of a story.
-func newAbbreviator(locks []string, requests []wire.Request) *abbreviator {
+// newAbbreviator returns an abbreviator for the locks, the IDs of the tasks and the requests of a story.
+func newAbbreviator(locks, tasks []string, requests []wire.Request) *abbreviator {
 	a := &abbreviator{secrets: redact.FromProcess(), locks: locks, ids: map[string]string{}, values: map[string][]string{}}
+	a.ofTasks = map[string]bool{}
+	for _, task := range tasks {
+		forms := task + " " + wire.Shorten(task) // the second is how a request log has the ID
+		for _, part := range slices.Concat(timestamp.FindAllString(forms, -1), randomID.FindAllString(forms, -1)) {
+			a.ofTasks[part] = true
+		}
+	}
 	issued := map[string]int{} // by author
 	for _, q := range requests {
 		text := a.names(q.Text + " " + q.Reply)
 		for _, id := range randomID.FindAllString(text, -1) {
-			if a.ids[id] == "" {
+			if a.ids[id] == "" && !a.ofTasks[id] {
 				author := authorOf(requests, id)
 				issued[author]++
 				a.ids[id] = author + "#" + strconv.Itoa(issued[author])
@@ -141,8 +151,11 @@ func inlineParameters(text string) string {
 	return placeholder.ReplaceAllStringFunc(text[:i], func(name string) string { return cmp.Or(values[name], name) })
 }
 
-// relative returns a timestamp relative to the first one, or unchanged if it is none.
+// relative returns a timestamp relative to the first one, or unchanged if it is none or belongs to a task's ID.
 func (a *abbreviator) relative(text string) string {
+	if a.ofTasks[text] {
+		return text
+	}
 	t, ok := parseTimestamp(text)
 	if ok && a.epoch.IsZero() {
 		a.epoch = t

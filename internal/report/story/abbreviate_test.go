@@ -20,6 +20,7 @@ func TestAbbreviations(t *testing.T) {
 		{0, "leaderelection.go: lost leader", "leaderelection.go: lost leader"},
 		{0, "SET until 2026-01-02 03:04:05.5", "SET until T"},
 		{1, "SET until 2026-01-02T03:04:06.75Z", "SET until T+1.25s"},
+		{1, "[2026-01-02 03:04:06,750: WARNING]", "[T+1.25s: WARNING]"},
 		{1, "SET until 1767322985500 id 1234567890123", "SET until T-60s id 1234567890123"},
 		{0, `UPDATE t SET a = $1 WHERE b = $2 AND c = $3 with $1="a b" $2=` + key, `UPDATE t SET a = "a b" WHERE b = lock AND c = $3`},
 		{0, `Put k {"version":1,"owner":"me","lease_ms":1000,"format":"a long text"}`, `Put k {owner:"me"}`},
@@ -29,7 +30,7 @@ func TestAbbreviations(t *testing.T) {
 	for _, c := range cases {
 		requests = append(requests, wire.Request{Client: c.client, Text: c.text})
 	}
-	short := newAbbreviator([]string{"lock-000007", "lock-000008", "leader"}, requests)
+	short := newAbbreviator([]string{"lock-000007", "lock-000008", "leader"}, nil, requests)
 	for _, c := range cases {
 		if got := short.request(c.text); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.text, got, c.want)

@@ -3,6 +3,7 @@ package story
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -83,6 +84,7 @@ func countRepeats(lines []*Line) (kept []*Line) {
 				open[shape] = l
 			}
 		case first != nil && !l.essential():
+			first.waits = first.waits || l.waits
 			first.repeats, first.until = first.repeats+1, l.At
 			continue
 		default:
@@ -112,9 +114,13 @@ const maxOutput = 5
 func rank(lines []*Line) []int {
 	ranks, isNew := make([]int, len(lines)), make([]bool, len(lines))
 	seen, begun := map[string]bool{}, false
+	lastAsked := map[int]int{} // by client, the last line of an acquire that had to wait for too long
 	for i, l := range lines {
 		shape := l.shape()
 		isNew[i], seen[shape] = !seen[shape], true
+		if l.waits {
+			lastAsked[l.Client] = i
+		}
 		begun = begun || l.Faulted || l.essential()
 		switch {
 		case l.essential():
@@ -136,6 +142,7 @@ func rank(lines []*Line) []int {
 		output = appendNew(output, j)
 	}
 	requests := nearest(lines, -1, func(j int) bool { return lines[j].IsMessage() }) // such as the read before a write
+	requests = slices.AppendSeq(requests, maps.Values(lastAsked))
 	for _, j := range append(requests, output[:min(len(output), maxOutput)]...) {
 		ranks[j] = max(ranks[j], deciding)
 	}

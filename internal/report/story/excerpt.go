@@ -14,8 +14,10 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/lastwords"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // An excerpt is the part of a run in which a finding came about.
@@ -25,9 +27,11 @@ type excerpt struct {
 	from, to time.Duration
 	// locks are the locks of the excerpt, with that of the finding first. If clients is not empty, it has those
 	// that are followed closely.
-	locks    []string
-	clients  []int
-	spans    []*Span
+	locks   []string
+	clients []int
+	spans   []*Span
+	// waits are the acquires that were in progress while the lock made no progress, if that is the finding.
+	waits    []*Span
 	requests []wire.Request
 	short    *abbreviator
 	// slow is the time from which a message counts as delayed.
@@ -52,7 +56,13 @@ func newExcerpt(f finding.Finding) *excerpt {
 	if r.Params.Kind == history.KindTasks && f.Symptom.Kind != "" {
 		x.followTask(f)
 	}
-	x.short = newAbbreviator(x.locks, x.requests)
+	var tasks []string
+	for i := range r.History {
+		if task := r.History[i].Task; task != "" {
+			tasks = append(tasks, task)
+		}
+	}
+	x.short = newAbbreviator(x.locks, tasks, x.requests)
 	return x
 }
 
@@ -63,7 +73,26 @@ func (x *excerpt) narrow(f finding.Finding) {
 	if f.Symptom.Lock != "" {
 		x.locks = x.locks[:1]
 	}
+	if k := f.Symptom.Kind; k == verdict.Progress || k == verdict.HandOff || k == verdict.Starvation {
+		x.followWait(f.Symptom)
+	}
 	x.spans = slices.DeleteFunc(x.spans, func(s *Span) bool { return s.From > x.to || s.To < x.from || !x.hasLock(s.First.Lock) })
+}
+
+// followWait extends the excerpt to the end of a wait that took too long, and to the clients that waited. The time
+// of such a symptom is only the start of the wait, and what follows shows that a client kept asking in vain.
+func (x *excerpt) followWait(s verdict.Symptom) {
+	x.to = s.At + s.Size
+	for _, call := range x.spans {
+		asks := call.Kind == Call && call.First.Op == history.OpAcquire && x.hasLock(call.First.Lock)
+		// The checker cites the one client that a hand-off or a starvation concerns.
+		concerned := s.Kind == verdict.Progress || x.hasClient(call.Client)
+		if asks && concerned && call.From < x.to && call.To > s.At {
+			x.waits = append(x.waits, call)
+			x.clients = appendNew(x.clients, call.Client)
+			x.from = min(x.from, call.From)
+		}
+	}
 }
 
 // followTask limits the excerpt to the task of a finding, or else to the replica that has stopped. It keeps the
@@ -195,10 +224,15 @@ func (x *excerpt) eventLines() (lines []*Line) {
 			spanOf[s.First], spanOf[s.Last] = s, s
 		}
 	}
+	inTrace := map[int]bool{} // by client, whether its last output was part of a stack trace
 	for i := range x.History {
 		e := &x.History[i]
+		prints := e.Op == history.OpOutput
+		if prints {
+			inTrace[e.Client] = lastwords.InTrace(e.Detail, inTrace[e.Client])
+		}
 		_, cited := slices.BinarySearch(x.cited, i)
-		if !cited && !x.hasEvent(e, spanOf[e]) {
+		if !cited && (prints && inTrace[e.Client] || !x.hasEvent(e, spanOf[e])) {
 			continue
 		}
 		l := &Line{

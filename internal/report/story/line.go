@@ -37,6 +37,8 @@ type Line struct {
 	call *Span
 	// changes reports that the line changes who holds or wants the lock, and late that it is a delayed message.
 	changes, late bool
+	// waits reports that the line belongs to an acquire that had to wait for too long.
+	waits bool
 	// effect is that of the fault, if Faulted. redundant reports that another line shows the same fault.
 	effect    fault.Effect
 	redundant bool

@@ -31,6 +31,9 @@ type Story struct {
 func Of(f finding.Finding, limit int) Story {
 	x := newExcerpt(f)
 	lines := slices.Concat(x.requestLines(), x.eventLines())
+	for _, l := range lines {
+		l.waits = slices.Contains(x.waits, l.call)
+	}
 	if s := f.Symptom; s.Note != "" {
 		lines = append(lines, &Line{Kind: Symptom, At: s.At, Client: s.Client, Text: "=> " + x.short.text(s.Note), order: len(x.History)})
 	}

@@ -199,3 +199,41 @@ func TestConnectionsAreNumberedIfTheyOwnTheLock(t *testing.T) {
 	r.Params.Profile.Takeover = history.Duration(time.Millisecond)
 	r.want(t, 10, "c0 LOCK.*connection 1", "c0 UNLOCK.*connection 2", "!c1 .*connection")
 }
+
+func TestWaitWithoutProgressIsToldToItsEnd(t *testing.T) {
+	r := newProbe()
+	r.Params.Kind, r.Params.Profile = history.KindRandom, nil
+	r.call(0, history.OpAcquire, "SETNX").call(0, history.OpRelease, "DEL").cite()
+	free := r.now
+	r.event(1, history.OpAcquire, history.Invoke)
+	for range 50 {
+		r.now += 100 * time.Millisecond
+		r.request(1, "SETNX", "0")
+	}
+	r.Params.End = r.now
+	symptom := verdict.Symptom{Kind: verdict.Progress, Lock: "lock-1", At: free, Size: r.now - free, Events: r.cited}
+	lines := Of(finding.Finding{Run: &r.Result, Symptom: symptom}, 3).Lines
+	if last := lines[len(lines)-1]; last.Client != 1 || !strings.Contains(last.Note(), "until "+Time(r.now)) {
+		t.Errorf("the story ends with %+v", last)
+	}
+}
+
+func TestStackFramesAreNotTold(t *testing.T) {
+	r := newProbe()
+	for _, line := range []string{"SqlException: deadlock", "\tat example.Frame.readError(Frame.java:1)", "    raise readError()"} {
+		r.event(0, history.OpOutput, history.Info).Detail = line
+	}
+	r.event(0, history.OpExit, history.Fail)
+	r.cite()
+	r.want(t, 5, "deadlock", "!readError")
+}
+
+func TestTaskIDsAreNotRewritten(t *testing.T) {
+	r := newProbe()
+	for _, id := range []string{"1767322985500", "tick-2026-01-02T03:04:05.25", "0123456789abcdef"} {
+		r.request(0, "GET "+id, "1")
+		r.event(0, history.OpTask, history.Invoke).Task = id
+		r.cite()
+		r.want(t, 5, "begins task "+id, "GET "+id)
+	}
+}
