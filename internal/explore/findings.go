@@ -310,8 +310,12 @@ func (x *entry) hiddenDoubt() string {
 // that a recorded stall may explain is listed even if a later run was clean.
 func (e *engine) noteSeen() {
 	found := map[verdict.SymptomKind]bool{}
+	// The line about a limitation stands right below the verdict. If the findings begin with an overlap that is a
+	// violation, the line would seem to excuse that overlap. The limitation still has a finding of its own.
+	overlapFails := e.Strict
 	for _, f := range e.failures {
 		found[f.symptom.Kind] = found[f.symptom.Kind] || f.symptom.Violates()
+		overlapFails = overlapFails || f.symptom.Violates() && showsOverlap(f.symptom)
 	}
 	probes := map[string][]string{} // the names of the probes, by the format of their line
 	for _, x := range e.selected() {
@@ -321,7 +325,7 @@ func (e *engine) noteSeen() {
 				switch {
 				case s.Undecided && workload.Harms(s) && !found[s.Kind]:
 					format = inWords(s.Kind) + " in %s, such as %s, which a recorded stall may explain"
-				case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion && !e.Strict:
+				case s.Grade == verdict.GradeLimitation && s.Property == verdict.MutualExclusion && !overlapFails:
 					format = "two holders in %[1]s, which is a limitation of this lock"
 				default:
 					continue

@@ -171,3 +171,15 @@ func TestTitleNamesWhatRemains(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitationIsNotHighlightedAboveAViolation(t *testing.T) {
+	for kind, want := range map[verdict.SymptomKind]int{verdict.Stuck: 1, verdict.TwoHolders: 0} {
+		e := testEngine()
+		stale := verdict.Symptom{Kind: verdict.StaleHolder, Grade: verdict.GradeLimitation, Property: verdict.MutualExclusion}
+		e.addFailure(script.Probe{Script: "A.acquire", Fault: fault.Fault{Effect: fault.Pause}}, stale)
+		e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: kind})
+		if s := e.summarize(); len(s.Seen) != want || len(s.Findings) != 2 {
+			t.Errorf("beside %s: seen %q, with %d findings", kind, s.Seen, len(s.Findings))
+		}
+	}
+}

@@ -198,7 +198,7 @@ func probeSummary() *explore.Summary {
 			found("hold/stale-holder", "A holder outlives its lease", paused),
 		},
 		NotTested: []workload.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
-		Seen:      []string{"two holders in 1 probe, which is a limitation of this lock"},
+		Seen:      []string{"stuck in 1 probe, such as hold, which a recorded stall may explain"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}
 	s.Findings[2].Probes, s.Findings[2].Skipped = append(s.Findings[2].Probes, longer), 1200
