@@ -500,7 +500,7 @@ func TestOneBugHasOneID(t *testing.T) {
 // Only a probe with two faults shows the second bug.
 func TestBaselineAcceptsNoFollowUpOfAnotherCall(t *testing.T) {
 	known := toy{renews: true, readThenRemove: true}
-	c := only("release/2/delay-request", "hold/0/clock-behind/then/1/partition/tries")
+	c := only("release/2/delay-request", "hold/0/clock-behind/then/0/partition/tries")
 	c.Accepted = baselineOf(t, run(t, known.subject(), watchable, c))
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.wallClock = true
