@@ -116,7 +116,7 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 		}
 		causes[i] = interruptions(p, has)
 		// A stall only makes time pass, so it explains nothing unless the lease could have run out.
-		if other-has.leased >= limits.ShortestRenewedLease(p.TTL) && stalled(p, has) {
+		if p.MayExpireInStall(has.leased, limits.ShortestRenewedLease(p.TTL), other) && stalled(p, has) {
 			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
 		}
 	}
