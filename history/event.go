@@ -159,6 +159,8 @@ func (e *Event) Validate() error {
 		return errors.New("fault is missing")
 	case e.Op == OpFault && e.Client != max(0, e.Fault.Target):
 		return fmt.Errorf("client %d is not the target of the fault %q", e.Client, e.Fault)
+	case e.Client != 0 && e.is(anyPhase, OpStall, OpSubmit, OpDrain):
+		return fmt.Errorf("a %v belongs to no client, so client must be 0", e.Op)
 	case misplaced != "":
 		return fmt.Errorf("%v %v: %s must not be set", e.Op, e.Phase, misplaced)
 	case e.Holder != nil && uint(*e.Holder) >= maxClients:

@@ -36,7 +36,7 @@ func TestKindOfHeader(t *testing.T) {
 		{fields: `,"kind":"leader"` + work + delivery, err: `kind "leader" contradicts`},
 		{fields: `,"kind":"tasks"` + work, err: `kind "tasks" contradicts`},
 	} {
-		p, _, err := history.Read(strings.NewReader(`{"schema":"lockproof.history/v2"` + c.fields + "}\n"))
+		p, _, err := history.Read(strings.NewReader(`{"schema":"lockproof.history/v2","ttl":"1s"` + c.fields + "}\n"))
 		if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: got the error %v, want %q", c.fields, err, c.err)
 		}
@@ -48,7 +48,7 @@ func TestKindOfHeader(t *testing.T) {
 }
 
 func TestKindFollowsSet(t *testing.T) {
-	p := history.Params{Profile: &history.Profile{Work: history.Work{Every: 1}}}
+	p := history.Params{TTL: 1, Profile: &history.Profile{Work: history.Work{Every: 1}}}
 	p.InferKind()
 	if err := p.Set("contract.delivery", "at-least-once"); err != nil || p.Kind != history.KindTasks {
 		t.Errorf("got kind %q and the error %v, want %q", p.Kind, err, history.KindTasks)

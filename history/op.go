@@ -65,7 +65,7 @@ const (
 	// The remaining operations occur only in probes, and belong to no process.
 
 	// OpStall (invoke, then ok) is a time in which the server answered nobody, although no fault
-	// was active.
+	// was active. Client is 0.
 	OpStall
 	// OpStart (info) records that the client's new process has reached the server. For a replica,
 	// it records that the process has started.

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -137,11 +138,19 @@ func (p *Params) Validate() error {
 		inRange("liveness_ttls", int64(p.LivenessTTLs), 0, min(1e6, maxTime/max(1, int64(p.TTL)))),
 		inRange("clients", p.Clients, 0, maxClients),
 	)
+	if cmp.Or(p.Kind, p.impliedKind()).IsProbe() {
+		// The time limits of a probe are multiples of its ttl.
+		if p.TTL == 0 {
+			err = cmp.Or(err, errors.New("a probe needs a ttl"))
+		}
+		err = cmp.Or(err, inRange("ttl", p.TTL, 0, maxProfileTime), inRange("request_timeout", p.RequestTimeout, 0, maxProfileTime))
+	}
+	lastClient := cmp.Or(p.Clients, maxClients) - 1
 	for _, i := range p.Paused {
-		err = cmp.Or(err, inRange("paused client", i.Client, 0, maxClients-1))
+		err = cmp.Or(err, inRange("paused client", i.Client, 0, lastClient))
 	}
 	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials) {
-		err = cmp.Or(err, inRange("client", i.Client, AllClients, maxClients-1), checkOrder("interval", i.From, i.To))
+		err = cmp.Or(err, inRange("client", i.Client, AllClients, lastClient), checkOrder("interval", i.From, i.To))
 	}
 	for _, s := range p.Stalls {
 		err = cmp.Or(err, checkOrder("stall", s.From, s.To))

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"fmt"
 	"reflect"
+	"regexp"
 	"time"
 )
 
@@ -91,10 +93,18 @@ type Traffic struct {
 	Work bool `json:"work,omitempty"`
 }
 
-// maxProfileTime bounds the durations of a profile, so that their multiples cannot overflow.
+// maxProfileTime bounds the durations of a profile and the ttl of a probe, so that their multiples cannot overflow.
 const maxProfileTime = 720 * time.Hour
 
-// Validate returns an error if a duration is out of range.
+// Validate returns an error if a duration is out of range, or a regular expression is invalid.
 func (m Profile) Validate() error {
+	for _, pattern := range []string{m.Work.LockRequests, m.Work.Tasks.Submits} {
+		if pattern == "" {
+			continue
+		}
+		if _, err := regexp.Compile(pattern); err != nil {
+			return fmt.Errorf("profile: %w", err)
+		}
+	}
 	return checkDurations("profile:", reflect.ValueOf(m), maxProfileTime)
 }

@@ -21,3 +21,11 @@ func TestProfileSurvivesItsFile(t *testing.T) {
 		}
 	}
 }
+
+func TestProfileNeedsValidPatterns(t *testing.T) {
+	for _, work := range []history.Work{{LockRequests: "("}, {Tasks: history.TaskProfile{Submits: "("}}} {
+		if err := (history.Profile{Work: work}).Validate(); err == nil {
+			t.Errorf("%+v was accepted", work)
+		}
+	}
+}

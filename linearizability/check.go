@@ -90,8 +90,8 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 	return v.Properties[0]
 }
 
-// Validate returns an error if h is malformed. [Check] refuses a malformed history, because a
-// mistake in the recording would look like a bug in the lock.
+// Validate returns an error if p is invalid or h is malformed. [Check] refuses such a history, because
+// a mistake in the recording would look like a bug in the lock.
 //
 // The rules below speak of processes. A process here is a sequence of calls by one thread of a
 // client, and not an operating system process. history.Event.Process has its number. After a call
@@ -99,6 +99,7 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 // in progress. In a valid history:
 //
 //   - Times never decrease. No event has a phase that its operation does not allow.
+//   - Every operation belongs to the kind of the run, and every client is one of p.Clients.
 //   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
 //     call is open between the two events.
 //   - A process has at most one open acquire per lock. It has at most one open renew and one open
@@ -108,8 +109,8 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 //   - A process belongs to one client. Once an acquire or a release has ended with info, the
 //     process invokes no further acquire. After a crash the process has no events, except for
 //     accesses to the protected resource that were in flight.
-func Validate(h history.Events) error {
-	_, err := index.New(&history.Params{}, h)
+func Validate(p history.Params, h history.Events) error {
+	_, err := load(p, h)
 	return err
 }
 

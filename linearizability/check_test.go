@@ -259,7 +259,7 @@ func TestMalformedHistories(t *testing.T) {
 		if v.Verdict != verdict.Unknown || len(v.Properties) != len(promises.Properties) {
 			t.Errorf("%s: verdict %v on %d properties", name, v.Verdict, len(v.Properties))
 		}
-		if err := Validate(h); err == nil && name != "malformed-too-many-clients" {
+		if err := Validate(p, h); err == nil {
 			t.Errorf("%s: Validate accepts it", name)
 		}
 	}

@@ -59,7 +59,7 @@ func FuzzRead(f *testing.F) {
 func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 	t.Helper()
 	v := Check(context.Background(), p, h)
-	if len(v.Properties) != len(promises.Properties) {
+	if len(v.Properties) != len(promises.Properties) && p.Kind != history.KindTasks {
 		t.Fatalf("%d properties", len(v.Properties))
 	}
 	for _, property := range v.Properties {
@@ -67,8 +67,8 @@ func checkAndCover(t *testing.T, p history.Params, h history.Events) {
 			checkCounterexample(t, property.Name, property, h)
 		}
 	}
-	if (Validate(h) == nil) != (v.Malformed == "") && v.Malformed == "" {
-		t.Fatal("a malformed history was checked")
+	if err := Validate(p, h); (err == nil) != (v.Malformed == "") {
+		t.Fatalf("Validate returns %v, but Check says %q", err, v.Malformed)
 	}
 	CoverageOf(p, h)
 }

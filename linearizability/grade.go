@@ -62,10 +62,10 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
-	// A probe must not pass if it left a safety property undecided or skipped a step. Only these two
-	// reasons make a probe vacuous, so replace the reason that verdictops.Conclude gave.
+	// A probe must not pass if it left a safety property undecided, skipped a step, or tested nothing.
+	// Only these reasons make a probe vacuous, so replace the reason that verdictops.Conclude gave.
 	if v.Verdict != verdict.Violation {
-		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms))
+		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms), untested(t, v.Symptoms))
 	}
 	if v.Vacuous != "" {
 		v.Verdict = verdict.Unknown
@@ -439,6 +439,19 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 		}
 	}
 	return ""
+}
+
+// untested returns the reason why a probe has tested nothing, or "" if it has tested something. A
+// probe has tested nothing if its subject neither did its job nor showed a symptom.
+func untested(t *timeline.Timeline, symptoms []verdict.Symptom) string {
+	works := func(e history.Event) bool { return e.Op == history.OpWork || e.Op == history.OpTask }
+	switch {
+	case len(symptoms) > 0, len(t.Index.Grants) > 0, slices.ContainsFunc(t.Index.Events, works):
+		return ""
+	case t.HasReplicas():
+		return "no replica ever worked"
+	}
+	return "the lock was never granted"
 }
 
 // rank returns a number by which symptoms are sorted, the gravest first. Violations come first,

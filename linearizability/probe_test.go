@@ -562,7 +562,9 @@ func TestProbeSymptoms(t *testing.T) {
 				got, want = append(got, string(s.Kind)+declaration(s.Declare)), verdict.Violation
 			}
 		}
-		if v.Vacuous != "" {
+		if v.Vacuous == "the lock was never granted" { // some cases are only about a wait
+			want = verdict.Unknown
+		} else if v.Vacuous != "" {
 			got, want = append(got, "?"), verdict.Unknown
 		}
 		if text := strings.Join(got, " "); text != c.want || v.Verdict != want {

@@ -114,7 +114,7 @@ func TestTasks(t *testing.T) {
 				}
 				got = append(got, string(s.Kind)+" "+grade)
 			}
-			if v.Vacuous != "" {
+			if v.Vacuous != "" && v.Vacuous != "no replica ever worked" { // some cases have only a submission
 				got = append(got, "unknown")
 			}
 			if strings.Join(got, ", ") != c.want || v.Malformed != "" {

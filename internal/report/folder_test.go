@@ -4,12 +4,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -172,4 +174,19 @@ func FuzzReadVerdict(f *testing.F) {
 		r.Verdict, r.Server, r.Counters = v.Verdict, v.Server, v.Counters
 		htmlOf(t, r)
 	})
+}
+
+func TestReadFolderRejectsMalformedHistory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	r := violating()
+	if _, err := WriteFolder(dir, Section{Result: r}); err != nil {
+		t.Fatal(err)
+	}
+	twice := historytest.Encode(r.Params, slices.Concat(r.History, r.History))
+	if err := os.WriteFile(filepath.Join(dir, HistoryFile), []byte(twice), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ReadFolder(dir); err == nil || !strings.Contains(err.Error(), "time goes backwards") {
+		t.Errorf("got %v", err)
+	}
 }

@@ -75,7 +75,11 @@ func ReadFolder(dir string) (*executor.Result, error) {
 		return nil, err
 	}
 	defer file.Close()
-	if r.Params, r.History, err = history.Read(file); err != nil {
+	r.Params, r.History, err = history.Read(file)
+	if err == nil {
+		err = linearizability.Validate(r.Params, r.History)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	r.Coverage = linearizability.CoverageOf(r.Params, r.History)

@@ -80,9 +80,6 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 	if err != nil {
 		return report.Section{}, fmt.Errorf("%s: %w", path, err)
 	}
-	if r.Scenario.Kind.IsProbe() && !read.params.Kind.IsProbe() {
-		return report.Section{}, fmt.Errorf("%s: the folder is that of a probe, but this history is not; give the file instead of the folder", path)
-	}
 	r.Params = read.params
 	r.History = read.events
 	for _, s := range set {
@@ -93,6 +90,10 @@ func checkHistory(ctx context.Context, path string, set []string) (report.Sectio
 		if err := r.Params.Set(name, value); err != nil {
 			return report.Section{}, fmt.Errorf("--set %w", err)
 		}
+	}
+	if r.Scenario.Kind.IsProbe() && r.Scenario.Kind != r.Params.Kind {
+		return report.Section{}, fmt.Errorf("%s: the folder is that of a probe of the kind %q, but this history is not; give the file instead of the folder",
+			path, r.Scenario.Kind)
 	}
 	if r.Params.Kind.IsProbe() {
 		explore.Check(ctx, r)

@@ -213,7 +213,7 @@ func TestHoldEndIsBackdated(t *testing.T) {
 			if got := p.events(holder); got != c.want {
 				t.Errorf("recorded %q, want %q", got, c.want)
 			}
-			if err := linearizability.Validate(p.history); err != nil {
+			if err := linearizability.Validate(history.Params{}, p.history); err != nil {
 				t.Error(err)
 			}
 		})
@@ -390,7 +390,7 @@ func TestWaitLimitIsBackdated(t *testing.T) {
 	if got := p.events(c); got != "10 give-up" {
 		t.Errorf("recorded %q, want the give-up at 10", got)
 	}
-	if err := linearizability.Validate(p.history); err != nil {
+	if err := linearizability.Validate(history.Params{}, p.history); err != nil {
 		t.Error(err)
 	}
 }
@@ -410,7 +410,7 @@ func TestCloseDuringAcquireReleasesGrant(t *testing.T) {
 	if got := p.events(c); got != "3 release, 3 release" {
 		t.Errorf("recorded %q, want the release at once", got)
 	}
-	if err := linearizability.Validate(p.history); err != nil {
+	if err := linearizability.Validate(history.Params{}, p.history); err != nil {
 		t.Error(err)
 	}
 }

@@ -76,7 +76,7 @@ func checkSameResult(t *testing.T, s scenario.Scenario) {
 	if !reflect.DeepEqual(a, b) { // much faster than cmp.Diff
 		t.Fatalf("two runs differ:\n%s\n%s", cmp.Diff(a, b), fixture.ReplayHint(s))
 	}
-	if err := linearizability.Validate(a.History); err != nil {
+	if err := linearizability.Validate(a.Params, a.History); err != nil {
 		t.Fatalf("%v\n%s", err, fixture.ReplayHint(s))
 	}
 }

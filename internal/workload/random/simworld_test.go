@@ -103,7 +103,7 @@ func TestIndefiniteAcquireEndsProcess(t *testing.T) {
 	if len(processes) == 0 {
 		t.Error("no acquire was recorded with an unknown outcome")
 	}
-	if err := linearizability.Validate(r.History); err != nil {
+	if err := linearizability.Validate(r.Params, r.History); err != nil {
 		t.Error(err)
 	}
 }

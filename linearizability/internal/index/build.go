@@ -25,6 +25,8 @@ type builder struct {
 	// signal or a crash. An expired grant stays active, because its holder still awaits a loss
 	// signal.
 	active map[int][]*Grant
+	// ongoing says for OpStall and for OpDrain whether one has begun and not ended.
+	ongoing map[history.Op]bool
 }
 
 // A process is a sequence of operations of one client, and not a process of the operating system. A
@@ -58,6 +60,7 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 		processes: map[int]*process{},
 		open:      map[int][]*Call{},
 		active:    map[int][]*Grant{},
+		ongoing:   map[history.Op]bool{},
 	}
 	for i := range h {
 		e := &h[i]
@@ -89,7 +92,7 @@ func New(p *history.Params, h history.Events) (*Index, error) {
 // add validates the event e and adds it to the index. While the index is being built, b.End is the
 // time of the previous event.
 func (b *builder) add(i int, e *history.Event) error {
-	if err := e.Validate(); err != nil {
+	if err := cmp.Or(e.Validate(), checkKind(b.params.Kind, e.Op)); err != nil {
 		return err
 	}
 	switch clients := b.params.Clients; {
@@ -103,8 +106,7 @@ func (b *builder) add(i int, e *history.Event) error {
 		l.Edited = append(l.Edited, e.Time())
 		return nil
 	case e.Op.OfProbe():
-		b.addOfProbe(i, e)
-		return nil
+		return b.addOfProbe(i, e)
 	}
 	// All remaining events belong to a process, and may refer to a grant.
 	g := b.ByGrant[e.Grant]
@@ -132,8 +134,13 @@ func (b *builder) add(i int, e *history.Event) error {
 
 // addOfProbe handles an event that belongs to no process (see history.Op.OfProbe). The event is
 // indexed only if it begins, cancels or ends a call, such as a manual renewal or a reentry.
-func (b *builder) addOfProbe(i int, e *history.Event) {
+func (b *builder) addOfProbe(i int, e *history.Event) error {
+	if err := checkGrant(e, b.ByGrant[e.Grant]); err != nil {
+		return err
+	}
 	switch {
+	case e.Op == history.OpStall, e.Op == history.OpDrain:
+		return b.alternate(e)
 	case e.Op == history.OpCancel:
 		b.cancel(i, e, func(k *Call) bool { return k.Grant == e.Grant })
 	case callNames[e.Op] == "": // not a call, but a fault, a request or the like
@@ -144,6 +151,21 @@ func (b *builder) addOfProbe(i int, e *history.Event) {
 		// belongs by its operation and lock.
 		b.end(i, e, func(k *Call) bool { return k.Op == e.Op && k.Lock == e.Lock })
 	}
+	return nil
+}
+
+// alternate handles the beginning or the end of a stall or a drain. It returns an error unless
+// beginnings and ends alternate, because nothing else says which of them belong together.
+func (b *builder) alternate(e *history.Event) error {
+	begins := e.Phase == history.Invoke
+	switch {
+	case begins && b.ongoing[e.Op]:
+		return fmt.Errorf("the previous %v has not ended", e.Op)
+	case !begins && !b.ongoing[e.Op]:
+		return fmt.Errorf("no %v has begun", e.Op)
+	}
+	b.ongoing[e.Op] = begins
+	return nil
 }
 
 // checkProcess returns an error if the process of e belongs to another client or has crashed. It

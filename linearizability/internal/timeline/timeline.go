@@ -82,6 +82,10 @@ func New(x *index.Index, p history.Params) *Timeline {
 	t.readEvents()
 	t.addUnrecordedPauses()
 	if t.HasReplicas() {
+		// Some rules visit every replica, and the header need not say how many there are.
+		for i := range x.Events {
+			t.Clients = max(t.Clients, x.Events[i].Client+1)
+		}
 		t.readWork()
 	}
 	return t
