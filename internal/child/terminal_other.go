@@ -13,4 +13,4 @@ func OpenTerminal(_ *exec.Cmd) (ours, theirs *os.File, err error) {
 }
 
 // Guard does nothing on this system.
-func (Mark) Guard(int) (release func()) { return func() {} }
+func (Mark) Guard(int) (sweep func()) { return func() {} }

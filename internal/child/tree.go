@@ -3,6 +3,7 @@ package child
 import (
 	"bytes"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,14 +65,14 @@ func Alone(pid int) bool {
 // variable, which they may clear, and as a resource limit, which the first of them may miss.
 type Mark uint32
 
+// NewMark returns a random mark. All marks have the same number of digits, so none is a prefix of another.
+func NewMark() Mark { return Mark(1<<30 + rand.Uint32N(1<<30)) }
+
 // Variable returns what must be in the environment of the process.
 func (m Mark) Variable() string { return "LOCKSIM_PROCESS=" + strconv.FormatUint(uint64(m), 10) }
 
-// Processes returns those that have the mark. It returns none without /proc, or for the zero Mark.
+// Processes returns those that have the mark. It returns none without /proc.
 func (m Mark) Processes() []int {
-	if m == 0 {
-		return nil
-	}
 	return slices.DeleteFunc(All(), func(pid int) bool {
 		environ, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ") // that of another user is not readable
 		return !bytes.Contains(environ, []byte(m.Variable()+"\x00")) && !m.isOn(pid)

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -20,26 +21,61 @@ func stateOf(id int) byte {
 	return stat[bytes.LastIndexByte(stat, ')')+2]
 }
 
-func TestChildrenOfAProgramDieWithUs(t *testing.T) {
-	const variable = "LIVE_TEST_IS_PARENT"
-	if os.Getenv(variable) != "" {
-		// It detaches a child once it has its mark.
-		const script = `until grep -q '^Max file locks *[0-9]' /proc/$$/limits; do :; done; env -i setsid sh -c 'echo $$; exec sleep 600' & wait`
-		lines := make(chan string)
-		if _, err := StartProgram([]string{"sh", "-c", script}, os.Environ(), func(line string) { lines <- line }); err != nil {
+// detaches is a script that starts a child in a session of its own and without its environment, and prints
+// the ID of that child. The parent of the child exits at once, so only the mark connects the child to the script.
+const detaches = `(env -i setsid sh -c 'echo $$; exec sleep 600' &); exec sleep 600`
+
+// startDetaching starts that script as an application or as an adapter. It returns the ID of the child too.
+func startDetaching(t *testing.T, adapter bool) (*Process, string) {
+	t.Helper()
+	// The script waits until it has its mark.
+	const marked = `while [ "$LOCKSIM_PROCESS" ] && ! grep -q '^Max file locks *[0-9]' /proc/$$/limits; do :; done; `
+	command := []string{"sh", "-c", marked + detaches}
+	if adapter {
+		p, err := StartProcess(command)
+		if err != nil {
 			t.Fatal(err)
 		}
-		fmt.Println(<-lines)
-		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		line, _ := p.lines.Next()
+		return p, string(line)
 	}
-	parent := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	parent.Env = append(os.Environ(), variable+"=1")
-	output, _ := parent.Output()
-	id, err := strconv.Atoi(string(bytes.TrimSpace(output)))
+	lines := make(chan string, 1)
+	p, err := StartProgram(command, os.Environ(), func(line string) { lines <- line })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p, <-lines
+}
+
+func wantEnded(t *testing.T, pid string) {
+	t.Helper()
+	id, err := strconv.Atoi(strings.TrimSpace(pid))
 	if err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the child has ended", func() bool { return stateOf(id) == 'Z' })
+}
+
+func TestDetachedChildEnds(t *testing.T) {
+	const variable = "LIVE_TEST_IS_PARENT"
+	for name, adapter := range map[string]bool{"application": false, "adapter": true} {
+		t.Run(name+" is killed", func(t *testing.T) {
+			p, pid := startDetaching(t, adapter)
+			p.Kill()
+			wantEnded(t, pid)
+		})
+		t.Run(name+" loses its parent", func(t *testing.T) {
+			if os.Getenv(variable) != "" {
+				_, pid := startDetaching(t, adapter)
+				fmt.Println(pid)
+				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+			}
+			parent := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+			parent.Env = append(os.Environ(), variable+"=1")
+			output, _ := parent.Output()
+			wantEnded(t, string(output))
+		})
+	}
 }
 
 func TestProcessBehindWrapper(t *testing.T) {

@@ -34,8 +34,11 @@ type Process struct {
 	// groups has the program's process group and those of its descendants: a wrapper like timeout(1)
 	// creates its own. It is set when the program sends its first message.
 	groups atomic.Pointer[[]int]
-	// mark is set if its descendants may detach.
-	mark     child.Mark
+	// mark identifies the program's descendants, even those that have detached.
+	mark child.Mark
+	// sweep kills those descendants, and ends the guard that would kill them if this process died. It
+	// is idempotent.
+	sweep    func()
 	orphaned atomic.Bool
 
 	mu      sync.Mutex
@@ -67,8 +70,7 @@ func (f *Files) StartProcess(command []string, env ...string) (*Process, error) 
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
-	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), env...)
+	p := newProcess(command, append(os.Environ(), env...))
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)
@@ -79,16 +81,39 @@ func (f *Files) StartProcess(command []string, env ...string) (*Process, error) 
 	}
 	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.output, exitTimeout
-	setProcessGroup(p.cmd)
-	err = f.start(p.cmd, func(err error) {
-		p.result = err
-		close(p.done)
-	})
+	err = p.start(f, func() {})
 	_, _ = stdin.Close(), stdout.Close() // the child has its own copies
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the program cannot be started: %w", err), in.Close(), out.Close())
+		return nil, errors.Join(err, in.Close(), out.Close())
 	}
 	return p, nil
+}
+
+// newProcess returns a process that has not started, with a mark and a process group of its own.
+func newProcess(command, env []string) *Process {
+	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.NewMark()}
+	p.cmd.Env = slices.Concat(env, []string{p.mark.Variable()})
+	setProcessGroup(p.cmd)
+	return p
+}
+
+// start starts the process so that none of its descendants outlives this one. Once the process has
+// exited, start's goroutine calls exited, and then closes p.done.
+func (p *Process) start(f *Files, exited func()) error {
+	guarded := make(chan struct{})
+	defer close(guarded)
+	err := f.start(p.cmd, func(err error) {
+		<-guarded
+		p.result = err
+		exited()
+		close(p.done)
+	})
+	if err != nil {
+		return fmt.Errorf("the program cannot be started: %w", err)
+	}
+	p.mark.Set(p.PID())
+	p.sweep = sync.OnceFunc(p.mark.Guard(p.PID()))
+	return nil
 }
 
 // Send implements program.Transport.
@@ -231,7 +256,7 @@ func (p *Process) Close() {
 	p.Kill()
 }
 
-// Kill kills the program's process groups and waits for the program to exit. It is idempotent.
+// Kill kills the program and its descendants, and waits for the program to exit. It is idempotent.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	p.killed = true
@@ -244,6 +269,7 @@ func (p *Process) Kill() {
 			p.groups.Store(new(slices.Concat(p.processGroups(), p.findGroups()))) // it may have started more
 		}
 		p.signal(kill)
+		p.sweep()
 		_ = p.stdin.Close()
 	})
 	<-p.done

@@ -25,7 +25,9 @@ func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Set
 
 func (p *Process) findGroups() []int {
 	groups := []int{p.PID()}
-	if p.mark == 0 && child.Alone(p.PID()) {
+	// The search below reads about every process of the host, and an exploration starts hundreds of
+	// adapters. So skip it for an adapter without children; p.sweep still finds any that has detached.
+	if isAdapter := p.lines != nil; isAdapter && child.Alone(p.PID()) {
 		return groups
 	}
 	for _, id := range append(child.Tree(p.PID()), p.mark.Processes()...) {

@@ -4,12 +4,9 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
-	"os/exec"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -30,9 +27,7 @@ func StartProgram(command, env []string, onLine func(string)) (*Process, error) 
 
 // StartProgram is like the function [StartProgram], and traces the program's calls.
 func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Process, error) {
-	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.Mark(1<<30 + rand.Uint32N(1<<30))}
-	p.cmd.Env = slices.Concat(env, []string{p.mark.Variable()})
-	setProcessGroup(p.cmd)
+	p := newProcess(command, env)
 	ours, theirs, err := child.OpenTerminal(p.cmd)
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)
@@ -44,26 +39,18 @@ func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Proce
 		defer close(drained)
 		p.readLines(ours, onLine)
 	}()
-	started := make(chan struct{})
-	defer close(started)
-	var unguard func()
-	err = f.start(p.cmd, func(err error) {
-		<-started
-		p.result = err
+	err = p.start(f, func() {
 		for p.spares() && len(p.mark.Processes()) > 0 {
 			time.Sleep(orphanPoll)
 		}
 		p.signal(kill)
-		unguard()
+		p.sweep()
 		_ = ours.SetReadDeadline(time.Now().Add(exitTimeout)) // in case a descendant has escaped
 		<-drained
-		close(p.done)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the program cannot be started: %w", err)
+		return nil, err
 	}
-	p.mark.Set(p.PID())
-	unguard = p.mark.Guard(p.PID())
 	return p, nil
 }
 
