@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"crypto/sha256"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
@@ -80,6 +81,8 @@ type engine struct {
 	queue  queue
 	// delegated counts the jobs that were sent to the Remote, by the hash of their assignment.
 	delegated map[[sha256.Size]byte]int
+	// remoteErr is the first error of the Remote; see noReport.
+	remoteErr atomic.Pointer[error]
 	// began is the start of the run.
 	began time.Time
 	// deadline, if it is set, is the time after which no probe starts its first run.

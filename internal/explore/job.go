@@ -37,6 +37,8 @@ type report struct {
 	err    error
 	// overloaded is set by a Worker whose host was overloaded when the job ended.
 	overloaded bool
+	// played is set by a Worker, and says which job it has played; see describeJob.
+	played string
 }
 
 // A player plays the probes of one subject on this host, and checks them.

@@ -34,6 +34,9 @@ func runWorkload(
 ) (*Summary, error) {
 	e := newEngine(w, subject, baseScenario(w, subject, s), c)
 	err := e.explore(ctx)
+	if remoteErr := e.remoteErr.Load(); remoteErr != nil {
+		err = *remoteErr
+	}
 	if err := e.player.Close(); err != nil {
 		e.Note("the clean-up failed: " + err.Error())
 	}

@@ -13,7 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
@@ -49,26 +51,90 @@ func (e *engine) delegate(s scenario.Scenario, a workload.Assignment) func(conte
 		}
 		data, err := e.Remote.Do(ctx, key, message)
 		if err != nil {
-			return report{err: err}
+			return e.noReport(ctx, err)
 		}
 		got, err := decodeReport(data, a)
-		if err != nil {
-			return report{err: fmt.Errorf("decode the result of the probe %s: %w", a.Probe.Name(), err)}
+		if err == nil {
+			err = got.verify(ctx, s)
 		}
-		if r := got.result; r != nil {
-			// Use our own scenario, because a run folder must not name a command that came from the network.
-			r.Scenario = s
-			r.Scenario.Probe = new(a.Probe)
-			r.Scenario.Probe.Profile = *r.Params.Profile // playing the probe may have added to the profile
-			workload.Judge(ctx, r)
+		if err != nil {
+			return e.noReport(ctx, fmt.Errorf("the result of the probe %s is invalid: %w", a.Probe.Name(), err))
 		}
 		return got
 	}
 }
 
+// noReport returns the report of a job for which the Remote has given no valid one. Unless the job was
+// canceled, it also keeps err as the error of the whole exploration. A workload may go on after the error
+// of a probe, and must not end with a pass.
+func (e *engine) noReport(ctx context.Context, err error) report {
+	if ctx.Err() == nil {
+		e.remoteErr.CompareAndSwap(nil, &err)
+	}
+	return report{err: err}
+}
+
+// describeJob names the probe of s, and the settings that a worker takes from its own command line.
+func describeJob(s scenario.Scenario) string {
+	return fmt.Sprintf("%s of %s on %s, ttl %s", s.Probe.Name(), strings.Join(s.Subjects(), " with "), s.Backend, s.TTL)
+}
+
+// verify checks the history in a worker's report on the probe of s, and completes the result. It
+// returns an error if the report cannot be that of this probe, or contradicts itself.
+func (got report) verify(ctx context.Context, s scenario.Scenario) error {
+	if want := describeJob(s); got.played != want {
+		return fmt.Errorf("the worker played %q, and not %q", got.played, want)
+	}
+	r := got.result
+	if r == nil {
+		return nil
+	}
+	// Use our own scenario, because a run folder must not name a command that came from the network.
+	r.Scenario = s
+	r.Scenario.Probe = new(*s.Probe)
+	r.Scenario.Probe.Profile = *r.Params.Profile // playing the probe may have added to the profile
+	claimed := r.Outcome.Status
+	workload.Judge(ctx, r)
+
+	p := &r.Params
+	otherTTL := !p.HasReplicas() && p.TTL != s.TTL.D() // an application has a ttl of its own
+	lacksRequests := func(step executor.StepSpan) bool {
+		return step.First < 0 || step.First > step.End || step.End > len(r.Requests)
+	}
+	switch {
+	case got.err != nil: // the probe was cut short, so its record may be incomplete
+		return nil
+	case r.Verdict.Malformed != "":
+		return errors.New("its history is malformed: " + r.Verdict.Malformed)
+	case p.Kind != s.Kind, p.Strict != s.Probe.Strict, otherTTL:
+		return errors.New("the header of its history is that of another run")
+	case slices.ContainsFunc(r.Outcome.Steps, lacksRequests):
+		return errors.New("a step refers to requests that it lacks")
+	case r.Outcome.Status != claimed:
+		return fmt.Errorf("its status is %q, but its history gives %q", claimed, r.Outcome.Status)
+	case passedWithoutFault(r):
+		return fmt.Errorf("its status is %q, but its fault never fired", claimed)
+	}
+	return nil
+}
+
+// passedWithoutFault reports whether the checked run r counts as a test of its probe's fault, although
+// it does not show that fault.
+func passedWithoutFault(r *executor.Result) bool {
+	switch r.Outcome.Status {
+	case executor.ProbeViolation, executor.ProbeNotReached, executor.ProbeUnknown:
+		return false
+	}
+	p := r.Scenario.Probe
+	isFault := func(e history.Event) bool { return e.Fault != nil && e.Fault.Effect == p.Fault.Effect }
+	return p.HasFault() && (len(r.Firings) == 0 || !slices.ContainsFunc(r.History, isFault))
+}
+
 // An envelope is a report as a worker sends it. It is encoded with gob, because the JSON of a result
 // leaves out the fields that only planning needs.
 type envelope struct {
+	// Played is report.played.
+	Played string
 	// Result is the result without its scenario, history and verdict, or nil.
 	Result *executor.Result
 	// History is the history of the result. It is in JSON, because gob turns a pointer to 0 into nil.
@@ -111,7 +177,7 @@ func (e *remoteError) Unwrap() []error { return e.causes }
 // receiver does not know them, and so could not mask them in its reports.
 func (r report) encode() (_ []byte, err error) {
 	secrets := redact.FromProcess()
-	sent := envelope{Overloaded: r.overloaded}
+	sent := envelope{Played: r.played, Overloaded: r.overloaded}
 	if r.err != nil {
 		sent.Error = secrets.String(r.err.Error())
 	}
@@ -156,7 +222,7 @@ func decodeReport(data []byte, a workload.Assignment) (report, error) {
 	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&got); err != nil {
 		return report{}, err
 	}
-	r := report{result: got.Result, overloaded: got.Overloaded}
+	r := report{result: got.Result, played: got.Played, overloaded: got.Overloaded}
 	if got.Error != "" {
 		failure := &remoteError{text: got.Error}
 		for i, cause := range knownErrors {

@@ -3,12 +3,16 @@ package explore
 import (
 	"bytes"
 	"context"
+	"encoding/gob"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -67,6 +71,73 @@ func TestRemoteRunEqualsLocalAndResumes(t *testing.T) {
 	remote.worker = NewWorker() // which refuses every job
 	if !reflect.DeepEqual(run(remote), want) {
 		t.Error("the stored results differ")
+	}
+}
+
+// A forger is a Remote that tampers with the probes that have a fault, before or after its worker plays them.
+type forger struct {
+	worker *Worker
+	job    func(*workload.Assignment)
+	result func(*executor.Result)
+}
+
+func (forger) Capacity() int { return 1 }
+
+func (f forger) Do(ctx context.Context, _ string, job []byte) ([]byte, error) {
+	var a workload.Assignment
+	if err := json.Unmarshal(job, &a); err != nil || !a.Probe.HasFault() {
+		return f.worker.Play(ctx, job, func() {})
+	}
+	if f.job != nil {
+		f.job(&a)
+		job, _ = json.Marshal(a) // it was just decoded
+	}
+	data, err := f.worker.Play(ctx, job, func() {})
+	if err != nil || f.result == nil {
+		return data, err
+	}
+	var sent envelope
+	err = gob.NewDecoder(bytes.NewReader(data)).Decode(&sent)
+	if err := errors.Join(err, json.Unmarshal(sent.History, &sent.Result.History)); err != nil {
+		return nil, err
+	}
+	f.result(sent.Result)
+	sent.History, err = json.Marshal(sent.Result.History)
+	sent.Result.History = nil
+	var b bytes.Buffer
+	err = errors.Join(err, gob.NewEncoder(&b).Encode(sent))
+	return b.Bytes(), err
+}
+
+func TestResultOfAnotherJobIsAnError(t *testing.T) {
+	subject, err := registry.Find("natslock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		forger
+		settings scenario.Scenario
+		want     string
+	}{
+		"another probe":  {forger: forger{job: func(a *workload.Assignment) { a.Probe.Point.Index++ }}, want: "the worker played"},
+		"another ttl":    {settings: scenario.Scenario{TTL: scenario.Duration(2 * time.Second)}, want: "ttl 2s"},
+		"no outcome":     {forger: forger{result: func(r *executor.Result) { r.Outcome = nil }}, want: "incomplete"},
+		"no fault":       {forger: forger{result: func(r *executor.Result) { r.Firings = nil }}, want: "fault never fired"},
+		"no requests":    {forger: forger{result: func(r *executor.Result) { r.Requests = nil }}, want: "requests that it lacks"},
+		"strict":         {forger: forger{result: func(r *executor.Result) { r.Params.Strict = true }}, want: "header"},
+		"malformed":      {forger: forger{result: func(r *executor.Result) { slices.Reverse(r.History) }}, want: "malformed"},
+		"another status": {forger: forger{result: func(r *executor.Result) { r.Outcome.Status = executor.ProbeWarning }}, want: "its history gives"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.worker = NewWorker()
+			if err := c.worker.Add(t.Context(), subject, c.settings, nil); err != nil {
+				t.Fatal(err)
+			}
+			_, err := Run(t.Context(), subject, scenario.Scenario{}, Config{Only: []string{"release/1/delay-request"}, Remote: c.forger})
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
 	}
 }
 

@@ -82,7 +82,7 @@ func (w *Worker) Play(ctx context.Context, job []byte, started func()) ([]byte, 
 	s.Probe = &a.Probe
 	w.enter(p, s, a)
 	started()
-	var r report
+	r := report{played: describeJob(s)}
 	r.result, r.err = p.play(ctx, s, a)
 	r.overloaded = w.leave(a, r.result)
 	if ctx.Err() != nil {

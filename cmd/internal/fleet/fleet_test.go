@@ -9,6 +9,7 @@ import (
 	"io"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,7 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -176,6 +178,79 @@ func TestHashMismatchAbortsSweep(t *testing.T) {
 	}
 	if err := <-startWorker(t, s, run); err != nil {
 		t.Errorf("late worker: %v", err)
+	}
+}
+
+func TestResultOfAnotherJobIsAnError(t *testing.T) {
+	conn := connect(t)
+	start := func(name, subject string) *Sweep {
+		s, err := Start(t.Context(), conn, name, NewProbeSpec(subject, Build{}), Config{WorkerTimeout: testWorkerTimeout})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	honest := start("honest", "a lock")
+	if _, err := honest.storeResult(t.Context(), nil, "job", Result{Data: []byte("ok")}); err != nil {
+		t.Fatal(err)
+	}
+	stored, err := honest.lastMessage(t.Context(), resultSubject(honest.Name, "job"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key, s := range map[string]*Sweep{"other-job": honest, "job": start("other", "another lock")} {
+		copied := &natsgo.Msg{Subject: resultSubject(s.Name, key), Data: stored.Data}
+		if _, err := s.publishOnce(t.Context(), nil, copied); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := (&Coordinator{sweep: s}).Do(t.Context(), key, nil); err == nil || !strings.Contains(err.Error(), "another job") {
+			t.Errorf("%s of the sweep %s: got %v", key, s.Name, err)
+		}
+	}
+}
+
+func TestInconsistentRangeIsAnError(t *testing.T) {
+	conn, run := connect(t), shortCampaign(t, reference.Name, 8)
+	s := startSweep(t, conn, run, Config{})
+	w := seedWorker(t, s, "worker", run)
+	var honest [2][]byte
+	for n := range honest {
+		var err error
+		if honest[n], err = w.Run(t.Context(), []byte(strconv.Itoa(n)), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, change := range map[string]func(*search.ShardResult){
+		"other seeds":            func(p *search.ShardResult) { p.Hashes = map[int]uint64{0: 1, 1: 1, 2: 1, 3: 1} },
+		"too few seeds":          func(p *search.ShardResult) { delete(p.Hashes, 5) },
+		"no properties":          func(p *search.ShardResult) { p.Properties = nil },
+		"other properties":       func(p *search.ShardResult) { p.Properties = p.Properties[1:] },
+		"another undecided seed": func(p *search.ShardResult) { p.Undecided, p.UndecidedCount = []uint64{1}, 1 },
+		"a violation of no seed": func(p *search.ShardResult) { p.Properties[0].Verdict = verdict.Violation },
+		"a failure without a violation": func(p *search.ShardResult) {
+			p.Failed, p.Mechanisms = []uint64{6}, []search.Mechanism{{Seeds: 1, First: 6}}
+		},
+		"a failure that does not recur": func(p *search.ShardResult) {
+			p.Failed, p.Mechanisms = []uint64{6}, []search.Mechanism{{Seeds: 1, First: 6}}
+			p.Properties[0].Verdict = verdict.Violation
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forged, _ := decodeRange(honest[1])
+			change(forged.Shard)
+			data, _ := json.Marshal(forged)
+			if err := errors.Join(s.purge(t.Context(), sweepPrefix),
+				w.store(t.Context(), s.Spec.rangeKey(0), honest[0]), w.store(t.Context(), s.Spec.rangeKey(1), data)); err != nil {
+				t.Fatal(err)
+			}
+			merged, err := (&Collector{Sweep: s}).Collect(t.Context())
+			if err == nil {
+				_, err = run.Merge(t.Context(), merged)
+			}
+			if err == nil {
+				t.Error("the result was accepted")
+			}
+		})
 	}
 }
 

@@ -25,11 +25,20 @@ type Result struct {
 // The headers of a result. If it names an object, that has its data.
 const workerHeader, objectHeader = "Lockproof-Worker", "Lockproof-Object"
 
+// label returns the line with which the stored result of a job begins. The line names the job, so that a
+// result cannot be taken for that of another job, or of a sweep with another subject or other settings.
+func (s *Sweep) label(key string) []byte { return []byte(s.Spec.ShortHash() + " " + key + "\n") }
+
+// invalidResult returns the error for a stored result that cannot be used, given the reason.
+func (s *Sweep) invalidResult(key string, reason error) error {
+	return fmt.Errorf("the result of the job %s is invalid: %w; remove it with locksim sweep stop --name %s", key, reason, s.Name)
+}
+
 // storeResult stores r unless the job already has a result, and reports whether it did. onError is as in publishOnce.
 func (s *Sweep) storeResult(ctx context.Context, onError func(error), key string, r Result) (stored bool, err error) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
-	_, err = z.Write(r.Data)
+	_, err = z.Write(append(s.label(key), r.Data...))
 	if err := errors.Join(err, z.Close()); err != nil {
 		return false, err
 	}
@@ -85,7 +94,11 @@ func (s *Sweep) resultOf(ctx context.Context, key string) (*Result, error) {
 		r.Data, err = io.ReadAll(z)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("decode the result of %s: %w", key, err)
+		return nil, s.invalidResult(key, err)
+	}
+	var labeled bool
+	if r.Data, labeled = bytes.CutPrefix(r.Data, s.label(key)); !labeled {
+		return nil, s.invalidResult(key, errors.New("it is that of another job"))
 	}
 	return r, nil
 }

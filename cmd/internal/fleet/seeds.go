@@ -83,7 +83,7 @@ func (c *Collector) Status(ctx context.Context) (Progress, error) {
 			c.missing = append(c.missing, n)
 		} else {
 			unread--
-			err = c.add(r.Data)
+			err = c.add(n, r.Data)
 		}
 	}
 	return c.progress, err
@@ -105,7 +105,12 @@ func (c *Collector) collect(ctx context.Context, workers *Coordinator) error {
 	defer calls.Wait()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	results, queued := make(chan []byte, maxOutstanding), 0
+	type result struct {
+		n    int // the number of the range
+		data []byte
+	}
+	results := make(chan result, maxOutstanding)
+	queued := 0
 	for done := 0; ; done++ {
 		if c.OnProgress != nil {
 			c.OnProgress(c.progress)
@@ -119,28 +124,33 @@ func (c *Collector) collect(ctx context.Context, workers *Coordinator) error {
 				if data, err := workers.Do(ctx, c.Sweep.Spec.rangeKey(n), []byte(strconv.Itoa(n))); err != nil {
 					fail(err)
 				} else {
-					results <- data
+					results <- result{n, data}
 				}
 			})
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case data := <-results:
+		case r := <-results:
 			c.progress.InFlight = int(workers.inFlight.Load())
-			if err := c.add(data); err != nil {
+			if err := c.add(r.n, r.data); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-func (c *Collector) add(data []byte) error {
+// add adds the result of range n.
+func (c *Collector) add(n int, data []byte) error {
+	spec := c.Sweep.Spec
 	r, err := decodeRange(data)
-	if err != nil {
-		return err
+	if err == nil {
+		from, seeds := spec.seeds(n)
+		err = spec.Campaign().AddShard(c.found, r.Shard, from, seeds)
 	}
-	c.found.Add(r.Shard)
+	if err != nil {
+		return c.Sweep.invalidResult(spec.rangeKey(n), err)
+	}
 	p := &c.progress
 	p.Seeds += len(r.Shard.Hashes)
 	p.Failed += len(r.Shard.Failed)

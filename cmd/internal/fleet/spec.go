@@ -15,7 +15,7 @@ import (
 )
 
 // specSchema identifies the format of a sweep's metadata and messages.
-const specSchema = "lockproof.sweep/v3"
+const specSchema = "lockproof.sweep/v4"
 
 // Spec defines what a sweep runs. Sweeps of seeds with equal Specs have equal results.
 type Spec struct {

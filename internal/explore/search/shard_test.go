@@ -13,6 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // runShards runs a campaign in shards of the given size, and returns them in reverse order after a JSON
@@ -89,5 +90,16 @@ func TestShardHashMismatch(t *testing.T) {
 	}
 	if _, err := cp.RunShard(t.Context(), 3, 2); err == nil {
 		t.Error("RunShard accepted seeds beyond the last")
+	}
+}
+
+func TestMissingShardIsNotOK(t *testing.T) {
+	cp := Campaign{Subject: reference.Subject(), Base: fixture.Short(t, reference.Name, "all"), First: 5, Seeds: 9}
+	shard, err := cp.RunShard(t.Context(), 0, 8)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err := cp.Merge(t.Context(), shard); err != nil || s.Verdict != verdict.Unknown {
+		t.Errorf("got %+v, %v", s.Verdict, err)
 	}
 }
