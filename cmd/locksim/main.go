@@ -4,7 +4,7 @@
 // The exit code is 0 if every promise was kept; 1 for a violation; 2 for an unknown verdict
 // (a checker gave up, the run was interrupted, or it had too little coverage); and 3 if the
 // command could not run or could not write a result. A violation takes precedence over a
-// write error.
+// write error. A crash ends the command with SIGABRT, except on Windows.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Package cli holds what the commands share: signal handling, command-line validation and version
-// information. Begin with [Run].
+// information. Begin with [Main] and [Run].
 //
 // The first signal cancels the running command, and a second one kills the process. A
 // failed write to standard output is an error in every command.

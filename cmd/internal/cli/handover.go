@@ -1,10 +1,7 @@
 package cli
 
 import (
-	"errors"
 	"os"
-	"os/exec"
-	"os/signal"
 	"runtime"
 	"syscall"
 )
@@ -19,12 +16,9 @@ func (h *HandOverError) exec(args ...string) error {
 	if runtime.GOOS != "windows" {
 		return &os.PathError{Op: "exec", Path: h.Path, Err: syscall.Exec(h.Path, append([]string{h.Path}, args...), os.Environ())}
 	}
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the console interrupts the child too
-	cmd := exec.Command(h.Path, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	if err := cmd.Run(); err != nil && !errors.As(err, new(*exec.ExitError)) {
-		return err
+	code, err := runChild(h.Path, args)
+	if err == nil {
+		os.Exit(code)
 	}
-	os.Exit(cmd.ProcessState.ExitCode())
-	return nil
+	return err
 }

@@ -53,15 +53,20 @@ func Run(root *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	return exitCannotRun
 }
 
-// signalContext returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP.
-// SIGHUP is left alone if it is ignored, as under nohup. A second signal kills the
-// process. The caller must call stop.
-func signalContext() (ctx context.Context, stop func()) {
+// interrupts returns the signals that cancel a command. SIGHUP is left alone if it is ignored, as
+// under nohup.
+func interrupts() []os.Signal {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, stop = signal.NotifyContext(context.Background(), signals...)
+	return signals
+}
+
+// signalContext returns a context that is canceled by the first of the interrupts. A second signal
+// kills the process. The caller must call stop.
+func signalContext() (ctx context.Context, stop func()) {
+	ctx, stop = signal.NotifyContext(context.Background(), interrupts()...)
 	// timeout(1) sends its signal twice, to the process and to its group. A user is slower than this.
 	const duplicateWithin = 100 * time.Millisecond
 	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateWithin, stop) })

@@ -5,6 +5,7 @@ package clientcmd
 
 import (
 	"os"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,9 @@ func New(kinds []backend.Kind) *cobra.Command {
 		Use: Name + " BACKEND SUBJECT", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Run one lock client (internal)",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// Undo cli.Main. The parent keeps only the end of this process's output, so a trace of all
+			// goroutines would hide the message of a panic.
+			debug.SetTraceback("single")
 			kind, err := backend.Find(kinds, args[0])
 			if err != nil {
 				return err

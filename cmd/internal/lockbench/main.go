@@ -4,8 +4,6 @@
 package lockbench
 
 import (
-	"os"
-
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
@@ -22,7 +20,7 @@ const errIncomplete = cli.ExitError(2)
 
 // Main runs the command with the given arguments, and returns its exit code.
 func Main(args []string) int {
-	return cli.Run(rootCommand(), args, os.Stdout, os.Stderr)
+	return cli.Main(rootCommand(), args)
 }
 
 func rootCommand() *cobra.Command {
@@ -36,7 +34,8 @@ Exit codes:
   0  success
   1  two holders at once, or no setting meets the needs
   2  interrupted, or too few samples to report
-  3  could not run, or could not write a result`,
+  3  could not run, or could not write a result
+A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).`,
 		Example: `  lockbench acquire --latency 0,10ms,50ms
   lockbench failover --backend redis --subject 'exec:python3 adapter.py'
   lockbench tune --max-failover 15s --survive 5s`,

@@ -3,7 +3,6 @@
 package locksim
 
 import (
-	"os"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -29,7 +28,7 @@ func init() { cobra.EnableCommandSorting = false }
 func Main(args []string) int {
 	// A dependency links in the heap profiler, which then samples allocations that nobody looks at.
 	runtime.MemProfileRate = 0
-	return cli.Run(rootCommand(), args, os.Stdout, os.Stderr)
+	return cli.Main(rootCommand(), args)
 }
 
 func rootCommand() *cobra.Command {
@@ -44,6 +43,7 @@ Exit codes:
   1  violation
   2  unknown: a checker gave up, the run was interrupted, or too little happened
   3  could not run, or could not write a result
+A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).
 
 For shell completion, see locksim completion --help.`,
 		Example: `  locksim init python mylock                 # write an adapter for your lock

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	natsstore "github.com/lockproof/lockproof/backends/nats"
+	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/servers/local"
@@ -198,7 +199,7 @@ func (s *sweepServer) runWorker(ctx context.Context, args []string, stderr io.Wr
 		if err = <-exited; err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.Exited() {
+		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.Exited() || cli.Crashed(exit.ProcessState) {
 			return fmt.Errorf("a worker exited: %w", err) // it has printed the reason
 		}
 	}
