@@ -32,7 +32,7 @@ func ExampleCheck() {
 	}
 	// Output:
 	// violation
-	// mutual-exclusion: c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s
+	// mutual-exclusion: c0 held a 100ms-20s (grant 1); c1 acquired it at 10.5s (grant 2): overlap 1.5s; if the lock is meant to work this way, declare its lease "fixed"
 }
 
 func ExampleValidate() {
