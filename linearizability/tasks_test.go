@@ -23,6 +23,7 @@ func TestTasks(t *testing.T) {
 		drain         = "drain! c0 100-251;"
 		claimed       = "request! c0 19 Task=a Claims;"
 		acknowledged  = "request! c0 23 Task=a Acknowledges;"
+		redelivered   = "request! c0 30 Task=a Claims;"
 		atMostOnce    = "Delivery=at-most-once;"
 
 		twice, mayRepeat = "ran-twice violation", "ran-twice limitation"
@@ -73,6 +74,12 @@ func TestTasks(t *testing.T) {
 		"a stall before the line":     {"stall c-1 2-20;" + first + "task! c1 21-24 Task=a", "ran-twice undecided"},
 		"a stall after a prefetch":    {"request! c1 5 Task=a Claims; stall c-1 6-19;" + claimed + first + second, "ran-twice undecided"},
 		"a stall explains one":        {first + "stall c-1 21-40;" + second + "task! c2 60-63 Task=a", twice},
+
+		"redelivered in a pause":   {claimed + first + "pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a", mayRepeat},
+		"redelivered twice":        {claimed + first + "pause! c0 23-70;" + redelivered + "request! c0 40 Task=a Claims;" + second + "task! c0 71-74 Task=a; task! c0 75-78 Task=a", mayRepeat},
+		"one redelivery, two more": {claimed + first + "pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a; task! c2 75-78 Task=a", twice + ", " + mayRepeat},
+		"first given in a pause":   {"pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a; task! c2 75-78 Task=a", twice + ", " + mayRepeat},
+		"retried during a delay":   {claimed + first + "delay! c0 23-70;" + redelivered + "task! c0 31-34 Task=a;" + second, twice + ", " + mayRepeat},
 
 		"lost in a crash":            {crashes + drain, lost},
 		"lost, at most once":         {atMostOnce + crashes + "drain! c0 100-101", mayBeLost},

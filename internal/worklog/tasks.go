@@ -70,6 +70,7 @@ type TaskLog struct {
 
 	byID      map[string]*Task
 	claims    map[string][]Claim // by the ID of the task: the claims that no run has followed yet
+	allClaims map[string][]Claim // by the ID of the task
 	processes map[int]*Process   // the latest process of each client
 	events    int                // how many events have been added
 }
@@ -88,6 +89,7 @@ func (l *TaskLog) Add(e history.Event) {
 	if l.events == 0 {
 		l.byID = map[string]*Task{}
 		l.claims = map[string][]Claim{}
+		l.allClaims = map[string][]Claim{}
 		l.processes = map[int]*Process{}
 	}
 	if e.Op == history.OpStart || l.processes[e.Client] == nil {
@@ -121,7 +123,9 @@ func (l *TaskLog) Add(e history.Event) {
 func (l *TaskLog) addRequest(e history.Event, p *Process) {
 	switch t := l.byID[e.Task]; {
 	case e.Claims:
-		l.claims[e.Task] = append(l.claims[e.Task], Claim{Process: p, At: e.Time()})
+		c := Claim{Process: p, At: e.Time()}
+		l.claims[e.Task] = append(l.claims[e.Task], c)
+		l.allClaims[e.Task] = append(l.allClaims[e.Task], c)
 	case e.Acknowledges && t != nil:
 		l.ShowsAcknowledgments = true
 		t.Events = append(t.Events, l.events)
@@ -146,6 +150,9 @@ func (l *TaskLog) takeClaims(id string, p *Process) (first time.Duration) {
 
 // Claims returns the claims of a task after which their processes did not begin it.
 func (l *TaskLog) Claims(id string) []Claim { return l.claims[id] }
+
+// AllClaims returns all claims of a task, in the order of their times.
+func (l *TaskLog) AllClaims(id string) []Claim { return l.allClaims[id] }
 
 // add records e, which is a submission of t, or the beginning or the end of a run in the process p.
 func (t *Task) add(e history.Event, p *Process) {

@@ -27,6 +27,8 @@ type cause struct {
 	stalledFrom time.Duration
 	// client is the replica.
 	client int
+	// redelivered is when the server gave the task to the replica once more during the fault, or 0.
+	redelivered time.Duration
 }
 
 // interruptions returns the causes that may have kept a process from telling the server that it still
@@ -123,12 +125,50 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 	// A process may also take an interrupted task only to return it to the queue. If that process is
 	// interrupted in turn, the task may be returned twice.
 	for _, c := range log.Claims(t.ID) {
-		acknowledged := slices.ContainsFunc(runs, func(r *worklog.TaskRun) bool { return 0 < r.Acknowledged && r.Acknowledged < c.At })
-		if runs[0].From < c.At && c.At < runs[last].From && !acknowledged {
+		if runs[0].From < c.At && isPending(runs, c.At) {
 			causes = append(causes, interruptions(p, possessionFrom(p, c, runs[last].From)))
 		}
 	}
+	for _, c := range redeliveries(p, log, t) {
+		if isPending(runs, c.redelivered) {
+			causes = append(causes, []cause{c})
+		}
+	}
 	return countPairs(causes)
+}
+
+// isPending reports whether, at the given time, none of the attempts had been acknowledged and the last
+// was still to begin.
+func isPending(runs []*worklog.TaskRun, at time.Duration) bool {
+	acknowledged := func(r *worklog.TaskRun) bool { return 0 < r.Acknowledged && r.Acknowledged < at }
+	return at < runs[len(runs)-1].From && !slices.ContainsFunc(runs, acknowledged)
+}
+
+// redeliveries returns a cause for each time that the server gave the task t to the same process again,
+// while a fault kept that process from beginning the task. For example, c0 is paused during the task.
+// The lease expires, and the server pushes the task to c0 again. That lease expires too, and c1 gets
+// the task. When c0 resumes, it runs its second copy, so one pause has caused two repetitions.
+func redeliveries(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) (causes []cause) {
+	previous := map[*worklog.Process]time.Duration{} // the time of the last claim of each process
+	for _, c := range log.AllClaims(t.ID) {
+		before, again := previous[c.Process]
+		previous[c.Process] = c.At
+		// Claims that are too close together for a lease to expire are parts of one delivery.
+		if !again || c.At-before < limits.ShortestRenewedLease(p.TTL) {
+			continue
+		}
+		for i, f := range p.Faults {
+			// A process may resume a moment before the end of the fault is recorded.
+			begins := func(r *worklog.TaskRun) bool {
+				return r.Process == c.Process && c.At <= r.From && r.From < f.To-limits.StepSlack
+			}
+			during := f.From < c.At && c.At < f.To
+			if during && f.Hits(c.Process.Client) && hinders(p, f) && !slices.ContainsFunc(t.Runs, begins) {
+				causes = append(causes, cause{fault: &p.Faults[i], client: c.Process.Client, redelivered: c.At})
+			}
+		}
+	}
+	return causes
 }
 
 // countPairs returns the greatest number of attempts that can each be given a different one of their
