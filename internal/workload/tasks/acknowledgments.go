@@ -7,8 +7,12 @@ package tasks
 // position in a log. To take the first request for the acknowledgment would get a correct queue
 // accused. So a task counts as acknowledged only when its process has since sent every kind of request
 // that could be the acknowledgment.
+//
+// Those kinds are learned in the first run, which has no fault. What a replica sends only because of a
+// fault is not how it acknowledges its tasks.
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -27,26 +31,66 @@ type candidate struct {
 	named bool
 	// prompt reports that the requests usually come right at the end of a task run.
 	prompt bool
+	// poll reports that a process may send such a request before it has finished any task.
+	poll bool
 }
 
 // acknowledgments returns an event for each task run that is known to have been acknowledged. The
-// argument reports whether a fault had hit the sender of a request by the time of that request.
-func (x *traffic) acknowledgments(disturbed func(*request) bool) (events history.Events) {
-	ended := slices.DeleteFunc(slices.Clone(x.runs), func(r taskRun) bool { return r.To == history.Forever })
-	candidates := x.candidates(ended, disturbed)
-	if len(candidates) == 0 {
+// argument is a result of acknowledgingKinds.
+func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
+	if len(kinds) == 0 {
 		return nil
+	}
+	ended := x.endedRuns()
+	var candidates []candidate
+	for _, kind := range kinds {
+		candidates = append(candidates, x.candidateOf(kind, ended))
 	}
 	for _, r := range ended {
 		at := r.To
 		for _, c := range candidates {
 			at = max(at, x.completed(c, r))
+			if !c.named {
+				// The request may commit a position in a log, which cannot pass an unfinished task. For
+				// example, c0 begins a and then b, and finishes b first. No commit covers b until a is done.
+				at = max(at, x.completed(c, x.lastToEnd(r)))
+			}
 		}
 		if at < r.Process.To {
 			events = append(events, taskEvent(at, r.Process, r.task, history.Options{Acknowledges: true}))
 		}
 	}
 	return events
+}
+
+// endedRuns returns the task runs that have ended, in the order of their ends.
+func (x *traffic) endedRuns() []taskRun {
+	ended := slices.DeleteFunc(slices.Clone(x.runs), func(r taskRun) bool { return r.To == history.Forever })
+	slices.SortStableFunc(ended, func(a, b taskRun) int { return cmp.Compare(a.To, b.To) })
+	return ended
+}
+
+// lastToEnd returns the task run that ends last, among r and those that its process began before r.
+func (x *traffic) lastToEnd(r taskRun) taskRun {
+	last := r
+	for _, other := range x.runs {
+		if other.Process == r.Process && other.From < r.From && other.To > last.To {
+			last = other
+		}
+	}
+	return last
+}
+
+// nextEnd returns the earliest time at which the process of r can have finished its next task after r.
+// It returns history.Forever if the process finished no more tasks.
+func (x *traffic) nextEnd(r taskRun) time.Duration {
+	end := history.Forever
+	for _, other := range x.runs {
+		if other.Process == r.Process && r.To < other.To && other.To != history.Forever {
+			end = min(end, other.earliestEnd())
+		}
+	}
+	return end
 }
 
 // completed returns when the server got the first request of the candidate c that can have acknowledged
@@ -58,52 +102,70 @@ func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 		// timer sends at that moment may instead have missed the task, and so does not count.
 		from = r.earliestEnd()
 	}
+	until := history.Forever
+	if c.prompt && !c.named && !c.poll {
+		// Each task gets a request of its own, which may carry a handle in place of the ID. For example,
+		// c0's request for the task a is lost. Its request after the task b does not make up for that.
+		until = x.nextEnd(r)
+	}
 	for _, q := range c.requests {
-		if q.process == r.Process && q.Sent >= from && (!c.named || x.mentions(q.arguments, r.task)) {
+		inTime := from <= q.Sent && (q.Sent < until || q.Sent-limits.StepSlack <= r.To)
+		if q.process == r.Process && inTime && (!c.named || x.mentions(q.arguments, r.task)) {
 			return q.Delivered
 		}
 	}
 	return history.Forever
 }
 
-// candidates returns the kinds of requests that could acknowledge the given task runs, which have
-// ended. It returns nil if none of them is likely to, so that the acknowledgment has not been seen.
-func (x *traffic) candidates(ended []taskRun, disturbed func(*request) bool) []candidate {
-	afterTask := func(q *request) bool {
-		return slices.ContainsFunc(ended, func(r taskRun) bool { return r.Process == q.process && r.earliestEnd() <= q.Sent })
-	}
-	// What a replica sends only because of a fault is not how it acknowledges its tasks.
-	usual := func(q *request) bool { return afterTask(q) && !disturbed(q) }
-	var all, heartbeats []candidate
+// candidateOf describes the requests of one kind, given the task runs that have ended.
+func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
+	c := candidate{requests: succeeded(x.byKind[kind])}
+	c.named = x.namesEndedTasks(c.requests, ended)
+	c.prompt = mostly(ended, func(r taskRun) bool {
+		return slices.ContainsFunc(c.requests, func(q *request) bool { return q.follows(r) && q.Sent <= r.To+limits.StepSlack })
+	})
+	c.poll = slices.ContainsFunc(x.byKind[kind], func(q *request) bool { return !slices.ContainsFunc(ended, q.follows) })
+	return c
+}
+
+// follows reports whether the process of r can have sent q after the end of r.
+func (q *request) follows(r taskRun) bool { return q.process == r.Process && r.earliestEnd() <= q.Sent }
+
+// acknowledgingKinds returns the kinds of requests that could acknowledge a task. It returns nil if
+// none of them is likely to, so that the acknowledgment has not been seen. The traffic must be that of
+// a run without faults.
+func (x *traffic) acknowledgingKinds() []string {
+	ended := x.endedRuns()
+	// The acknowledgments of the later task runs may still be to come.
+	early := ended[:(len(ended)+1)/2]
+	var kinds, heartbeats []string
 	likely := false // whether some kind is sent only by processes that have finished a task
+	named := false  // whether some kind mentions the tasks that have ended
 	for _, kind := range slices.Sorted(maps.Keys(x.byKind)) {
-		requests := x.byKind[kind]
-		c := candidate{requests: succeeded(requests)}
-		if requests[0].Pushed || !slices.ContainsFunc(c.requests, usual) {
-			continue
+		c := x.candidateOf(kind, ended)
+		followed := func(r taskRun) bool {
+			return slices.ContainsFunc(c.requests, func(q *request) bool { return q.follows(r) })
 		}
-		c.named = x.namesEndedTasks(c.requests, ended)
-		c.prompt = mostly(ended, func(r taskRun) bool {
-			return slices.ContainsFunc(c.requests, func(q *request) bool {
-				return q.process == r.Process && r.earliestEnd() <= q.Sent && q.Sent <= r.To+limits.StepSlack
-			})
-		})
-		if !c.named && mostly(c.requests, x.namesUnfinishedTask) {
-			heartbeats = append(heartbeats, c)
-			continue
+		switch {
+		case x.byKind[kind][0].Pushed, !mostly(early, followed):
+			// Most tasks do without such a request. For example, c0 loads a script after its first task.
+		case !c.named && mostly(c.requests, x.namesUnfinishedTask):
+			heartbeats = append(heartbeats, kind)
+		default:
+			kinds = append(kinds, kind)
+			likely = likely || !c.poll
+			named = named || c.named
 		}
-		all = append(all, c)
-		likely = likely || !slices.ContainsFunc(requests, func(q *request) bool { return !afterTask(q) })
 	}
 	if !likely {
 		return nil
 	}
 	// A request that mentions an unfinished task seems to renew its claim. But it may also acknowledge
 	// all tasks before that one. So leave it out only if the queue acknowledges tasks by their IDs.
-	if !slices.ContainsFunc(all, func(c candidate) bool { return c.named }) {
-		return slices.Concat(all, heartbeats)
+	if !named {
+		return slices.Concat(kinds, heartbeats)
 	}
-	return all
+	return kinds
 }
 
 // succeeded returns those of the given requests, which are of one kind, that reached the server and were

@@ -14,8 +14,9 @@ import (
 )
 
 // tells reports whether q tells its process the ID of the task t, which q itself does not mention.
+// The arguments of a pushed message do not count, because the process did not send them.
 func (x *traffic) tells(q *request, t *worklog.Task) bool {
-	return x.mentions(q.Reply, t) && !x.mentions(q.arguments, t)
+	return x.mentions(q.Reply, t) && (q.Pushed || !x.mentions(q.arguments, t))
 }
 
 // lastTold returns the last of the given requests that told the process of r about the task before r
@@ -63,6 +64,10 @@ func (x *traffic) claims() (events history.Events) {
 					first := fetchOf(q, fetches)
 					// A reply that never arrived has no time, so take the earliest that it can have had.
 					at := cmp.Or(first.Answered, first.Delivered, first.Sent)
+					if first.Pushed {
+						// The server has given the task away, even if a fault holds the message back.
+						at = first.Sent
+					}
 					events = append(events, taskEvent(at, q.process, t, history.Options{Claims: true}))
 				}
 			}

@@ -35,8 +35,13 @@ func (g *group) firstRun() {
 	// can lose a race for a task, so an ambiguous reply may really be a refusal.
 	g.requests.StopLearning()
 	g.startOthers(g.measureTasks().Every.D())
+	started := g.Now()
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
 	g.awaitTasks(sampleTasks)
+	if g.app.Done != "" {
+		// Watch for long enough to see acknowledgments that a timer sends.
+		g.Wait(max(0, started+limits.LatestAcknowledgment-g.Now()))
+	}
 	ended := func(l *worklog.TaskLog) bool {
 		return slices.ContainsFunc(l.Tasks, func(t *worklog.Task) bool { return t.Done })
 	}

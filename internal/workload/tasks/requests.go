@@ -107,7 +107,11 @@ func outline(text string) string {
 // in the order in which a replica sends them. For any other step, the result is empty. A probe whose
 // Point.Index is n aims its fault at the nth kind, counted from 1.
 func Requests(m history.TaskProfile, step string) []string {
-	lines := map[string]string{Claim: m.Claim, Ack: m.Ack, Requeue: m.Requeue}[step]
+	return kindsIn(map[string]string{Claim: m.Claim, Ack: m.Ack, Requeue: m.Requeue}[step])
+}
+
+// kindsIn returns the kinds in a field of the profile, which has one kind on each line.
+func kindsIn(lines string) []string {
 	return strings.FieldsFunc(lines, func(c rune) bool { return c == '\n' })
 }
 
@@ -141,14 +145,15 @@ const reach = 5 * limits.WorkSlack
 // probably a poll, which is close to every task run by chance.
 const maxPerRun = 2
 
-// measureRequests sets m.Claim and m.Ack to the kinds of requests with which the replicas claim and
-// acknowledge their tasks. m.Ends, which says whether the ends of task runs are visible, must be set
-// already. There must be at least one task run.
+// measureRequests sets m.Claim, m.Ack and m.AfterTask to the kinds of requests with which the replicas
+// claim and acknowledge their tasks. m.Ends, which says whether the ends of task runs are visible, must
+// be set already. There must be at least one task run.
 func measureRequests(m *history.TaskProfile, x *traffic) {
 	claim := closestFirst(x.claimKinds())
 	slices.Reverse(claim) // the request closest to the task run is sent last
 	m.Claim = strings.Join(claim, "\n")
 	m.Ack = strings.Join(closestFirst(x.ackKinds(m.Ends)), "\n")
+	m.AfterTask = strings.Join(x.acknowledgingKinds(), "\n")
 }
 
 // claimKinds returns the kinds of the requests that lead to a task run, each with how long before the

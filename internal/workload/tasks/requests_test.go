@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/worklog"
@@ -154,6 +155,32 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			r.send(100, "LLEN ready -> 4")
 			r.send(700, "LLEN ready -> 0.ID")
 		}, 0, 0},
+		"a request that is sent only once": {func(r *recording) {
+			r.send(601, "ZREM leased ID -> 1")
+			if r.id == 1 {
+				r.send(700, "SCRIPT LOAD ack -> OK")
+			}
+		}, 0, 4601},
+		"a lost acknowledgment with a handle": {func(r *recording) {
+			if q := r.send(601, "XACK jobs 10ID -> 1"); r.id == 4 {
+				q.Answered = 0
+			}
+		}, 0, 0},
+		"a slow acknowledgment with a handle": {func(r *recording) {
+			r.send(cmp.Or(map[int]int{4: 900}[r.id], 601), "XACK jobs 10ID -> 1")
+		}, 0, 4900},
+		"a commit while an earlier task runs": {func(r *recording) {
+			if r.id == 3 {
+				r.events = append(r.events,
+					history.Event{At: int64(r.at(900)), Op: history.OpTask, Phase: history.Invoke, Task: "long"},
+					history.Event{At: int64(r.at(2000)), Op: history.OpTask, Phase: history.OK, Task: "long"})
+			}
+			r.send(800, "SET offset 10ID -> OK")
+		}, 0, 5800},
+		"IDs that equal the positions in a stream": {func(r *recording) {
+			r.send(300, "JS.MSG S #ID -> jobs job-ID").Pushed = true
+			r.send(601, "JS.ACK S #ID")
+		}, 4300, 4601},
 		"the ID is read late": {func(r *recording) {
 			r.send(10, "RPOP ready -> nil")
 			r.send(20, "RPOP ready -> row")
@@ -168,9 +195,36 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			return 0
 		}
 		claim := when(x.claims())
-		ack := when(x.acknowledgments(func(*request) bool { return false }))
+		ack := when(x.acknowledgments(x.acknowledgingKinds()))
 		if claim != c.claim || ack != c.ack {
 			t.Errorf("%s: got the claim at %d and the acknowledgment at %d", name, claim, ack)
+		}
+	}
+}
+
+// After a fault, a replica returns another's task to the queue. That is no part of an acknowledgment.
+func TestAcknowledgmentsAreLearnedWithoutFaults(t *testing.T) {
+	acknowledge := func(r *recording) { r.send(601, "ZREM leased ID -> 1") }
+	m := history.TaskProfile{Ends: true}
+	measureRequests(&m, record(acknowledge).traffic())
+	x := record(func(r *recording) {
+		acknowledge(r)
+		if r.id == 4 {
+			r.send(800, "RPUSH ready orphan -> 1")
+		}
+	}).traffic()
+	if got := x.acknowledgments(kindsIn(m.AfterTask)); len(got) != len(x.runs) {
+		t.Errorf("got the acknowledgments %v for %d tasks", got, len(x.runs))
+	}
+}
+
+func TestFaultWaitsForAssumedAcknowledgments(t *testing.T) {
+	for kinds, waits := range map[string]bool{"": true, "ZREM: leased #": false} {
+		p := &history.Params{TTL: time.Second, Profile: new(history.Profile)}
+		p.Contract.Delivery = history.AtLeastOnce
+		p.Profile.Work = history.Work{Every: history.Duration(time.Second), Tasks: history.TaskProfile{Ends: true, AfterTask: kinds}}
+		if got := timeBeforeFault(p); got > limits.LatestAcknowledgment != waits {
+			t.Errorf("with the kinds %q, the fault comes after %v", kinds, got)
 		}
 	}
 }

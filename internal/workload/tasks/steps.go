@@ -52,9 +52,7 @@ func (g *group) steps() {
 		g.drain()
 		return
 	}
-	// Let some tasks be finished and acknowledged before the fault. The fault is no excuse for running
-	// those tasks again.
-	g.Wait(limits.TaskMargin(g.Params()))
+	g.Wait(timeBeforeFault(g.Params()))
 	g.WaitBySeed(g.period())
 	victim := g.disturbTask()
 	// Leave time for the victim's claims to expire, and for another replica to begin those tasks
@@ -62,6 +60,18 @@ func (g *group) steps() {
 	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
 	g.tryEachAlone(victim)
+}
+
+// timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks must be finished
+// and acknowledged by then, because the fault is no excuse for running those tasks again.
+func timeBeforeFault(p *history.Params) time.Duration {
+	m := p.Profile.Work
+	wait := limits.TaskMargin(p)
+	if m.Tasks.Ends && m.Tasks.AfterTask == "" && p.Contract.Delivery == history.AtLeastOnce {
+		// The checker will see no acknowledgments, and will assume that they come as late as they can.
+		wait += timing.NextTasks(m.Every.D()) + m.Tasks.Length.D() + limits.LatestAcknowledgment
+	}
+	return wait
 }
 
 // "period" returns how long a task may stay claimed by a replica that has died. That is one ttl, or

@@ -76,17 +76,8 @@ func newTraffic(requests []wire.Request, log *worklog.TaskLog, secrets *redact.R
 // completeHistory adds to the history of r the claims and acknowledgments that its requests show.
 func (g *group) completeHistory(r *executor.Result) error {
 	x := newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
-	// A fault of the server does not count here, because it would leave no replica from which to learn
-	// how tasks are acknowledged.
-	disturbed := func(q *request) bool {
-		for _, f := range r.Firings {
-			if f.Fault.Target == q.Client && f.At <= q.Sent {
-				return true
-			}
-		}
-		return false
-	}
-	r.AddEvents(slices.Concat(x.claims(), x.acknowledgments(disturbed), g.requeueClaims(x)))
+	kinds := kindsIn(g.probe.Profile.Work.Tasks.AfterTask)
+	r.AddEvents(slices.Concat(x.claims(), x.acknowledgments(kinds), g.requeueClaims(x)))
 	return nil
 }
 
