@@ -86,7 +86,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Refused":                     calls("fail") + calls("info"),
 		"Held":                        "acquire fail,acquire info",
 		"Unsure":                      "acquire fail",
-		"TimedOut":                    "give-up,acquire fail,acquire info",
+		"TimedOut":                    "give-up,acquire fail,acquire info,exit fail",
 		"Try":                         "acquire invoke",
 		"AutoRenew":                   "acquire ok",
 	} {
