@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -35,6 +36,7 @@ func certainty(v verdict.Verdict) string {
 func TestWhatStallsExplainForLibraries(t *testing.T) {
 	const doubtful = "renewed; acquire c0 0-1; acquire c1 2-950; release c0 960-961; release c1 962-963; "
 	const again = "acquire c0 3000-3001; acquire c1 3002-3950; release c0 3960-3961; release c1 3962-3963; "
+	const herd = "acquire c2 0-1; request! c0 11; request! c1 13; acquire c0 10-3000; acquire c1 12-3001; release c2 2998-2999; "
 	for text, want := range map[string]string{
 		// Overlaps
 		"renewed session; acquire c0 5000-5001; acquire c1 5000-5002":                                 "two-holders!",
@@ -47,6 +49,10 @@ func TestWhatStallsExplainForLibraries(t *testing.T) {
 		// The reply that grants the lock waits for the end of the stall.
 		"renewed; request! c0 1; acquire c0 0-2010; stall c-1 2-2009; acquire c1 2010-2020": "two-holders?",
 		"fixed; request! c0 1; acquire c0 0-2010; stall c-1 2-2009; acquire c1 2010-2020":   "two-holders?",
+		// Two waiters are granted the lock when it is released.
+		"fixed; " + herd + "stall c-1 2100-2600":   "two-holders~",
+		"renewed; " + herd + "stall c-1 2100-2600": "two-holders~",
+		"renewed; " + herd + "stall c-1 1000-2990": "two-holders?",
 		// Several overlaps
 		doubtful + again + "acquire c0 6000-6001":                                        "two-holders~",
 		doubtful + "acquire c0 3000-3001; acquire c1 3002-3003":                          "two-holders!",
@@ -56,18 +62,21 @@ func TestWhatStallsExplainForLibraries(t *testing.T) {
 		"renewed session; stall c-1 1000-1500; acquire c0 1600-1601; lost c0 1620":       "lease-lost?",
 		"renewed; stall c-1 0-900; acquire c0 950-951; crash c0 952; acquire c1 953-960": "short-lease!",
 		// Errors
-		"fixed; acquire c0 0-500 info; stall c-1 0-400":                               "call-fails?",
-		"fixed; acquire c0 0-500 info":                                                "call-fails~",
-		"fixed; acquire c0 0-500 info Detail=deadlock_detected; stall c-1 0-400":      "call-fails!",
-		"fixed; acquire c0 0-500 info Detail=duplicate_key":                           "call-fails!",
-		"fixed; acquire c0 0-500 info Detail=deadlock_or_timeout; stall c-1 0-400":    "call-fails?",
-		"fixed; acquire c0 0-500 fail Refused; stall c-1 0-400":                       "call-fails!",
-		"fixed; stall c-1 0-400; acquire c0 2000-2001 info":                           "call-fails!",
-		"fixed; stall c-1 0-400; acquire c0 2000-2001 info Detail=session_expired":    "call-fails?",
-		"renewed session; stall c-1 0-400; acquire c0 2000-2001 info":                 "call-fails?",
-		"renewed; acquire c0 0-1; stall c-1 10-1000; release c0 1100-1101 info":       "call-fails?",
-		"renewed; acquire c0 0-1; stall c-1 10-500; release c0 600-601 info":          "call-fails!",
-		"renewed; stall c-1 10-1000; acquire c0 1001-1002; release c0 1100-1101 info": "call-fails!",
+		"renewed; acquire c0 0-2100 info Detail=already_exists; stall c-1 5-2050":                    "call-fails?",
+		"renewed; acquire c0 0-2100 info Detail=already_exists; stall c-1 5-500":                     "call-fails!",
+		"renewed; acquire c0 0-1; stall c-1 10-1000; release c0 1100-1101 info Detail=duplicate_key": "call-fails?",
+		"fixed; acquire c0 0-500 info; stall c-1 0-400":                                              "call-fails?",
+		"fixed; acquire c0 0-500 info":                                                               "call-fails~",
+		"fixed; acquire c0 0-500 info Detail=deadlock_detected; stall c-1 0-400":                     "call-fails!",
+		"fixed; acquire c0 0-500 info Detail=duplicate_key":                                          "call-fails!",
+		"fixed; acquire c0 0-500 info Detail=deadlock_or_timeout; stall c-1 0-400":                   "call-fails?",
+		"fixed; acquire c0 0-500 fail Refused; stall c-1 0-400":                                      "call-fails!",
+		"fixed; stall c-1 0-400; acquire c0 2000-2001 info":                                          "call-fails!",
+		"fixed; stall c-1 0-400; acquire c0 2000-2001 info Detail=session_expired":                   "call-fails?",
+		"renewed session; stall c-1 0-400; acquire c0 2000-2001 info":                                "call-fails?",
+		"renewed; acquire c0 0-1; stall c-1 10-1000; release c0 1100-1101 info":                      "call-fails?",
+		"renewed; acquire c0 0-1; stall c-1 10-500; release c0 600-601 info":                         "call-fails!",
+		"renewed; stall c-1 10-1000; acquire c0 1001-1002; release c0 1100-1101 info":                "call-fails!",
 	} {
 		p, h := probeHistory(text)
 		for i := range h {
@@ -121,6 +130,11 @@ func TestWhatStallsExplainForLeaders(t *testing.T) {
 		{name: "all are stopped", history: "0 request 1 3; 0 work 1 2; 0 stall 2 8; 0 work 8 8.5; 1 work 8.1 10", want: "late-work?"},
 		{name: "a stall before the first unit", history: "0 request 1 3; 0 stall 1.01 7; 0 work 7 7.5; 1 work 7.1 10", want: "late-work?"},
 		{name: "an unrecorded stall", history: "0 request 1 3; 0 work 1 2; 1 work 4.5 9; 0 work 5 5.3", want: "late-work~"},
+		{name: "a hiccup before the last unit", history: "0 request 2.3 3; 0 work 2.31 5.22; 0 cut 2.4 9; 0 work 5.6; 1 work 5.36 8", want: "late-work~"},
+		{name: "work goes on after a hiccup", history: "0 request 2.3 3; 0 work 2.31 5.22; 0 cut 2.4 9; 0 work 5.6 6; 1 work 5.36 8", want: "late-work!"},
+		{name: "it leads again after a stall", history: "0 request 1 3; 0 work 1 2; 0 stall 2 8; 0 work 8.2; 0 request 8.21 3; 0 work 8.3 11", want: "late-work?"},
+		{name: "it leads again after a pause", history: "0 request 1 3; 0 work 1 2; 0 pause 2 8; 0 work 8.2; 0 request 8.21 3; 0 work 8.3 11"},
+		{name: "it outlasts its next lease", history: "0 request 1 3; 0 work 1 2; 0 pause 2 8; 0 work 8.2; 0 request 8.21 3; 0 work 8.3 12", want: "late-work~"},
 		{name: "it has asked since", history: "0 work 1 2; 0 stall 2 8; 0 request 8.01; 0 work 8 10; 1 request 8.05; 1 work 8.1 10", want: "late-work~"},
 	} {
 		p, h := leaderHistory(t, started+c.history, c.job, true)
@@ -132,24 +146,32 @@ func TestWhatStallsExplainForLeaders(t *testing.T) {
 
 func TestWhichExitsStallsExplain(t *testing.T) {
 	const works, waits = "0 start 1; 0 work 1.1; 0 stall 1.2 5; 0 fails 5.1", "1 work 1 6; 0 start 1; 0 stall 1.2 5; 0 fails 5.1"
+	const both = "1 start 1; 1 request 1 3; 1 work 1.1; 1 exit 4.75; 0 start 4.72; 0 request 4.73 3; 0 work 4.8; 0 fails 4.9; "
 	for _, c := range []struct {
-		history, says, want string
-		leased, unanswered  bool
+		history, says, want         string
+		leased, unanswered, service bool
 	}{
 		{history: works, says: "wrong checksum", want: "!"},
 		{history: works, says: "wrong checksum", unanswered: true, want: "?"},
 		{history: works, says: "i/o timeout", want: "?"},
 		{history: works, leased: true, want: "?"},
-		{history: works, says: "ERROR: deadlock detected", leased: true, unanswered: true, want: "!"},
+		{history: works, says: "ERROR: deadlock detected", unanswered: true, want: "!"},
+		{history: works, says: "ERROR: deadlock detected", service: true, want: "!"},
+		{history: works, says: "no longer the leader", service: true, want: "?"},
+		{history: both + "0 stall 1.2 4.7", says: "relation already exists", leased: true, want: "?"},
+		{history: both + "0 stall 1.2 4.7", says: "relation already exists", want: "!"},
+		{history: "1 start 0; 1 work 0.1; 1 exit 0.2; 0 start 1; 0 stall 1.2 5; 0 fails 5.1", says: "deadlock", leased: true, want: "!"},
+		{history: "0 start 1; 0 request 1 3; 0 work 1.1; 0 stall 1.2 2.5; 0 fails 2.6", says: "deadlock", leased: true, want: "!"},
+		{history: "0 start 0; 0 stall 0.1 4; 0 request 5; 0 work 5.1; 0 fails 5.2", leased: true, service: true, want: "!"},
 		{history: waits, says: "giving up", want: "?"},
 		{history: waits, says: "Lock wait timeout exceeded", want: "?"},
 		{history: waits, says: "duplicate key value violates unique constraint", want: "!"},
 		{history: "0 stall 0 5; 0 start 6; 0 work 6.1; 0 fails 6.2", says: "i/o timeout", leased: true, want: "!"},
-		{history: "0 start 1; 0 work 1.1; 0 stall 1.2 2.5; 0 fails 2.6", leased: true, want: "!"},
+		{history: "0 start 1; 0 work 1.1; 0 stall 1.2 2.5; 0 fails 2.6", leased: true, want: "?"},
 		{history: "0 start 1; 0 work 1.1; 0 fails 5.1", says: "i/o timeout", want: "~"},
 	} {
-		p, h := leaderHistory(t, c.history, true, c.leased)
-		exit := &h[slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpExit })]
+		p, h := leaderHistory(t, c.history, !c.service, c.leased)
+		exit := &h[slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpExit && e.Phase == history.Fail })]
 		exit.Detail = c.says
 		exit.TimedOut = c.unanswered
 		if got := certainty(Check(t.Context(), p, h)); got != "replica-fails"+c.want {
@@ -194,8 +216,9 @@ func TestEarlierStallExplainsNothingForLeaders(outer *testing.T) {
 			now += step()
 		}
 		p, h := leaderHistory(outer, script, rapid.Bool().Draw(t, "job"), rapid.Bool().Draw(t, "leased"))
+		p.Profile.Work.Startup = history.Duration(rapid.SampledFrom([]time.Duration{0, 2 * time.Second, 9 * time.Second}).Draw(t, "startup"))
 		want := certainty(Check(context.Background(), p, h))
-		// The history does not show an acquire, so leave the time that a replica may need from its grant to its work.
+		// Leave the time by which the first unit of work may have been recorded late.
 		p.Stalls = []history.Stall{genStallBefore(t, 9700*time.Millisecond)}
 		if got := certainty(Check(context.Background(), p, h)); got != want {
 			t.Fatalf("%s\nis %q, but %q after the stall %v", script, want, got, p.Stalls)
@@ -221,6 +244,32 @@ func TestServerFaultDuringWork(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
+}
+
+func TestServerFaultWithoutKnownLease(t *testing.T) {
+	for _, c := range []struct {
+		history, want string
+		renewEvery    time.Duration
+	}{
+		{history: "1 start 1; 1 work 4.5 40; 0 work 0.3 40"},
+		{history: "1 start 1; 1 work 30 40; 0 work 0.3 40", want: "late-work!"},
+		{history: "1 start 0; 1 work 30 40; 0 work 0.3 40", want: "late-work!"},
+		{history: "1 start 29; 1 work 30 40; 0 work 0.3 40"},
+		{history: "1 start 1; 1 work 4.5 14; 0 work 0.3 8.9", renewEvery: 5 * time.Second},
+		{history: "1 start 1; 1 work 4.5 14; 0 work 0.3 14", renewEvery: 5 * time.Second, want: "late-work!"},
+	} {
+		p, h := leaderHistory(t, "0 start 0; 0 lost-write 3 4; "+c.history, false, false)
+		p.Profile.RenewEvery = history.Duration(c.renewEvery)
+		if got := certainty(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestEventsOfOverlapAreSorted(t *testing.T) {
+	p, h := historytest.Parse("TTL=1000; acquire c0 0-1; acquire c1 2-3; ask c0 4 TTL=100; release c0 5-6; release c1 7-8")
+	v := Check(t.Context(), p, h)
+	checkCounterexample(t, "overlap", *find(&v, verdict.MutualExclusion), h)
 }
 
 func TestBrokenPromiseThatNoStallExplains(t *testing.T) {

@@ -126,11 +126,16 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 // request time out, or by ending the caller's lease or session.
 func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
 	kind := timeline.ReadError(k.Result.Detail)
-	if kind == timeline.ServerError || k.Result.Refused {
+	if k.Result.Refused {
 		return false
 	}
 	if g := p.Index.ByGrant[k.Grant]; g != nil && p.MayExpireInStall(p.LeaseStart(g.LastHold()), p.ShortestLease, k.To) {
 		return true
+	}
+	if kind == timeline.ServerError {
+		// A stall of a whole lease can make the call retry, and collide with its own first attempt. Only
+		// recorded stalls count, because a call that ends in a deadlock is slow even on an idle host.
+		return k.To-k.From-p.Since(k.To).Running(k.From, k.To) >= p.ShortestLease
 	}
 	// Once a stall has ended a client's session with the server, any later call of that client may
 	// fail. Not every session shows in the profile, so the error itself may be the only sign of one.
@@ -191,16 +196,20 @@ func ReplicaSucceeds(p *timeline.Pass) {
 }
 
 // stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by
-// making something time out, or by ending its lease. The argument "exit" is the position of the event,
-// and the last argument says whether the process has worked.
+// making something time out, or by ending or endangering a lease. The argument "exit" is the position of
+// the event, and the last argument says whether the process has worked.
 func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 	e := &p.Index.Events[exit]
 	kind := timeline.ReadError(e.Detail)
+	start := max(0, p.LastEvent(e.Client, e.Time(), history.OpStart))
+	started := p.Index.Events[start].Time()
+	// Once a lease has run out, two replicas may do the same work, and either may fail in any way.
+	if followsLapse(p, started, e.Time()) {
+		return true
+	}
 	if kind == timeline.ServerError {
 		return false
 	}
-	start := max(0, p.LastEvent(e.Client, e.Time(), history.OpStart))
-	started := p.Index.Events[start].Time()
 	timedOut := e.TimedOut || kind == timeline.TimeoutError
 	for _, o := range p.Index.Events[start:exit] {
 		// The exit quotes only one line, and the process may have named the cause in another.
@@ -213,11 +222,28 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 	if timedOut && p.Stalled(started, e.Time(), limits.LongStall(p.TTL)) {
 		return true
 	}
-	if !p.ReplicasHaveLease() {
-		return false
+	// A safe leader gives up well before its lease ends, and its lease may be a session that the history
+	// does not show. So any long stall since it got the lock may have made it give up. A job needs some
+	// sign of a lease, because many jobs have none.
+	mayGiveUp := worked && (!p.Profile.Work.Job || p.ReplicasHaveLease())
+	if mayGiveUp && p.MayExpireInStall(p.FirstKnownLease(e.Client, e.Time()), limits.LongStall(p.TTL), e.Time()) {
+		return true
 	}
-	return slices.ContainsFunc(p.Since(p.FirstKnownLease(e.Client, e.Time())).LongStalls(), func(stall index.Span) bool {
-		return stall.To > started && p.ReplicaLapse(e.Client, stall, e.Time()) <= e.Time()
+	// The process may also have had a lease before it could work.
+	return p.ReplicasHaveLease() && p.ReplicaMayLapse(e.Client, e.Time())
+}
+
+// followsLapse reports whether a stall may have let a lease run out under a process that had worked, and
+// that ran at some time in [from, to]. The lease must be declared or stated. Regular requests are too
+// weak a sign, because a job that has no lease may send them as part of its work.
+func followsLapse(p *timeline.Pass, from, to time.Duration) bool {
+	return p.Contract.Lease != "" && slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
+		until := to
+		later := p.Index.Events[h.Began:]
+		if i := slices.IndexFunc(later, func(e history.Event) bool { return e.Client == h.Client && e.Op == history.OpExit }); i >= 0 {
+			until = min(to, later[i].Time())
+		}
+		return max(from, h.From) <= until && p.ReplicaMayLapse(h.Client, until)
 	})
 }
 

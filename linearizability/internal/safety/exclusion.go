@@ -191,7 +191,7 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	}
 	// The hold of a replica ends with its last unit of work, and h.To is the time recorded for that unit.
 	return func(h *index.Hold) time.Duration {
-		end := p.WorkBegan(h.To)
+		end := p.WorkBegan(h, h.To)
 		// However much the host stalls, output that is being read does not take a ttl to drain. So the last
 		// unit began after any unit that was recorded that much earlier.
 		if n, _ := slices.BinarySearch(h.Units, h.To-p.TTL); n > 0 {
@@ -233,16 +233,41 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 // serverFaultAtWork returns the time from which a server fault excuses a replica's hold h, or Never.
 // For example, the server loses the record of c0's lease, and rightly grants the lock to c1. c0 cannot
 // know that before its next renewal. But no renewal can succeed after that, so a replica that has a lease
-// must stop working within one ttl of the end of the fault.
+// must stop working within one ttl of the end of the fault. A replica that renews more rarely than that
+// must stop soon after its next renewal.
 func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
+	notice := max(p.TTL, p.Profile.RenewEvery.D()+limits.ReplicaNotice(p.TTL))
 	first := index.Never
 	for _, f := range p.Faults {
-		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= p.TTL
+		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= notice
 		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
 			first = min(first, f.From)
 		}
 	}
+	if first == index.Never || !overlapFollowsFault(p, h) {
+		return index.Never
+	}
 	return first
+}
+
+// overlapFollowsFault reports whether the replica's hold h began to overlap another hold soon enough for
+// a fault to be the cause. A replica that waits for the lock takes it soon after a fault has freed it.
+// For example, the server loses a write, and c1 goes on waiting for a minute. So the record of c0 has
+// survived, and the fault does not explain why c1 then works.
+func overlapFollowsFault(p *timeline.Pass, h *index.Hold) bool {
+	return slices.ContainsFunc(p.AllHolds(), func(o *index.Hold) bool {
+		if o.Client == h.Client || !o.Overlaps(h.From, h.To) {
+			return false
+		}
+		later := o
+		if h.From > o.From {
+			later = h
+		}
+		// The wait counts from when the replica was running, and no fault was in its way.
+		_, healed := p.FaultScope(later.Client, later.From)
+		waited := p.Running(max(healed, later.Acquire.From), later.From)
+		return waited <= limits.TakeoverWindow(p.Expiry)+limits.FirstUnit(p.Profile.Work)
+	})
 }
 
 // lacksCancellation is a value of Symptom.Lacks, which names what a subject would need to avoid a
@@ -357,7 +382,7 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	// the holder, and so explains why an expiry does not excuse the hold.
 	for _, h := range overlap {
 		if h.Confirmed >= s.At && h.From < s.At {
-			s.Events = append(s.Events, h.Confirmation)
+			s.Events = index.SortedUnique(append(s.Events, h.Confirmation))
 		}
 	}
 	if !p.HasReplicas() {
@@ -377,7 +402,7 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	}) {
 		stale, successor = successor, stale
 	}
-	s.Events = append(s.Events, p.LastEvent(stale.Client, successor.From, history.OpRequest, history.OpClaim))
+	s.Events = index.SortedUnique(append(s.Events, p.LastEvent(stale.Client, successor.From, history.OpRequest, history.OpClaim)))
 	s.Kind = verdict.LateWork
 	s.Client = stale.Client
 	s.At = stale.To

@@ -4,6 +4,7 @@ package safety
 // time, a replica must stop working when its lease ends, and no loss is signaled after a release.
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -147,44 +148,44 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 // even if no other replica happens to work at the same time.
 func workEndsWithLease(p *timeline.Pass) {
 	for _, h := range p.AllHolds() {
-		// Find the units of work that were done after a lease had ended. If the replica worked past the
-		// end of several leases, report the earliest of those ends.
-		ended := index.Never     // when that lease ended
-		last := time.Duration(0) // the time of the last unit of work for which that lease had ended
-		reason := ""
-		for _, at := range h.Units {
-			end, why := leaseEnd(p, h.Client, at)
-			if end > ended {
-				continue
-			}
+		// A hold may span several leases. For example, c0 resumes after a pause and finishes a unit of
+		// work. It then finds the lock free, takes a new lease, and works on. So judge each lease by
+		// itself, and by the last unit of work that was done after its end.
+		lastLate := map[time.Duration]int{} // by the end of a lease: the position of that unit in h.Units
+		for i, at := range h.Units {
 			p.Tally.Count(index.NotExempt)
-			if p.WorkBegan(at) > end {
-				ended = end
-				last = at
-				reason = why
+			if ended, _ := leaseEnd(p, h.Client, at); p.WorkBegan(h, at) > ended {
+				lastLate[ended] = i
 			}
 		}
-		if ended == index.Never {
-			continue
+		for _, i := range slices.Sorted(maps.Values(lastLate)) {
+			part := *h
+			part.To = h.Units[i]
+			part.Units = h.Units[:i+1]
+			reportLateWork(p, &part)
 		}
-
-		s := verdict.Symptom{Kind: verdict.LateWork, Note: "works without a lease", Client: h.Client, At: last}
-		// The late work is graded as a limitation if the replica had an excuse when its lease ended.
-		// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
-		// pause. When c0 resumes, it does the work, and no lock could have prevented that. A server
-		// fault is no excuse, because the replica knows when its lease ends without asking the server.
-		if p.Exempts(workUnderWay(p, h) <= ended, index.ExemptMayHaveExpired) {
-			s.Kind = verdict.StaleHolder
-			s.Grade = verdict.GradeLimitation
-			s.Lacks = lacksCancellation
-		}
-		events := []int{
-			h.Began,
-			p.LastEvent(h.Client, last, history.OpRequest, history.OpClaim),
-			p.LastEvent(h.Client, last, history.OpWork),
-		}
-		p.Report(s, events, "still worked %s after %s", workTime(last-ended), reason)
 	}
+}
+
+// reportLateWork reports that the last unit of work of h was done after the replica's lease had ended.
+func reportLateWork(p *timeline.Pass, h *index.Hold) {
+	ended, reason := leaseEnd(p, h.Client, h.To)
+	s := verdict.Symptom{Kind: verdict.LateWork, Note: "works without a lease", Client: h.Client, At: h.To}
+	// The late work is graded as a limitation if the replica had an excuse when its lease ended.
+	// For example, c0 checks its lease, and is paused before it can work. The lease ends during the
+	// pause. When c0 resumes, it does the work, and no lock could have prevented that. A server
+	// fault is no excuse, because the replica knows when its lease ends without asking the server.
+	if p.Exempts(workUnderWay(p, h) <= ended, index.ExemptMayHaveExpired) {
+		s.Kind = verdict.StaleHolder
+		s.Grade = verdict.GradeLimitation
+		s.Lacks = lacksCancellation
+	}
+	events := []int{
+		h.Began,
+		p.LastEvent(h.Client, h.To, history.OpRequest, history.OpClaim),
+		p.LastEvent(h.Client, h.To, history.OpWork),
+	}
+	p.Report(s, events, "still worked %s after %s", workTime(h.To-ended), reason)
 }
 
 // leaseEnd returns the time by which a replica's lease must have ended, or Never if that is

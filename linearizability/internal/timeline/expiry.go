@@ -59,13 +59,14 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	}
 	lastRequest := func(at time.Duration) time.Duration { return p.LastRequest(h.Client, at).Time() }
 	start := h.Acquire.To
+	host := p.stallsOfReply(h)
 	// If the requests were recorded, assume that the lease starts with the client's last request
 	// before the grant, but at most OldestGrantRequest before the grant. The limit is for a request
 	// that waits in the server. For example, c0 asks to be told when the lock is free, and is granted
 	// the lock a minute later without sending another request. Its lease is not a minute old.
 	// Stalls do not count toward the limit, because the reply may have waited for a stall to end.
 	if len(p.requests) > 0 {
-		start = max(before(p.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
+		start = max(before(host.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
 	}
 	for _, f := range p.Faults {
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
@@ -86,7 +87,25 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 			start = min(start, lastRequest(f.To-limits.FaultEndSlack(p.RequestTimeout)))
 		}
 	}
-	return max(h.Acquire.From, before(p.recorded, start, limits.LeaseStartSlack(p.Lease)))
+	return max(h.Acquire.From, before(host.recorded, start, limits.LeaseStartSlack(p.Lease)))
+}
+
+// stallsOfReply returns a pass without the recorded stalls that cannot have held up the reply which
+// granted h. For example, c0 waits for the lock, and the host stalls. Well after the stall, c1 releases
+// the lock, and only then is c0 granted it. A reply that had waited for the stall would have arrived
+// before that release, so the lease of c0 is newer than the stall.
+func (p *Pass) stallsOfReply(h *index.Hold) *Pass {
+	disturbed := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Overlaps(h.Acquire.From, h.Acquire.To) })
+	if len(p.recorded) == 0 || len(p.requests) == 0 || p.Permits() > 1 || disturbed {
+		return p
+	}
+	released := time.Duration(0)
+	for _, o := range p.HoldsOf(h.Lock) {
+		if k := o.Grant.Release; o.Excludes(h) && k.Succeeded() && h.Acquire.From <= k.From && k.From <= h.Acquire.To {
+			released = max(released, k.From)
+		}
+	}
+	return p.withoutStallsBefore(before(p.Stalls, released, p.RequestTimeout))
 }
 
 // lastRenewal returns the last successful call that is known to have extended the lease of h, or nil.

@@ -70,9 +70,9 @@ func (t *Timeline) ExposedFrom(h *index.Hold) time.Duration {
 
 // StallsAtWork returns the long stalls that may have hit the replica of h while it had the lease behind
 // h. A stall that ended long before the work began is not among them, because that work rests on a newer
-// lease.
+// lease. Nor is a stall that ended before the replica first asked for the lock.
 func (p *Pass) StallsAtWork(h *index.Hold) []index.Span {
-	checked := max(h.Acquire.From, before(p.recorded, h.From, limits.FirstUnit(p.Profile.Work)))
+	checked := max(h.Acquire.From, p.firstPossibleLease(h.Client, h.From), before(p.recorded, h.From, limits.FirstUnit(p.Profile.Work)))
 	all := p.Since(p.FirstKnownLease(h.Client, h.From)).withoutStallsBefore(checked).LongStalls()
 	return slices.DeleteFunc(all, func(s index.Span) bool { return !s.Overlaps(checked, h.To) })
 }
@@ -102,15 +102,21 @@ func (p *Pass) MayExpireInStall(renewed, length, at time.Duration) bool {
 	return at-renewed >= length && p.Since(renewed).withoutStallsBefore(renewed).StalledLong(renewed, at)
 }
 
-// WorkBegan returns the earliest time at which a unit of work may have begun, given the time that
+// WorkBegan returns the earliest time at which a unit of work of h may have begun, given the time that
 // was recorded for the unit. A replica's output has to be written and read first. That takes up to
 // limits.WorkSlack, plus any time in which the host stalled meanwhile.
-func (p *Pass) WorkBegan(recorded time.Duration) time.Duration {
-	delay := limits.WorkSlack
-	if slices.ContainsFunc(p.supposed, func(s index.Span) bool { return s.Overlaps(recorded, recorded) }) {
-		delay += limits.UnrecordedReadDelay
+func (p *Pass) WorkBegan(h *index.Hold, recorded time.Duration) time.Duration {
+	if !slices.ContainsFunc(p.supposed, func(s index.Span) bool { return s.Overlaps(recorded, recorded) }) {
+		return before(p.recorded, recorded, limits.WorkSlack)
 	}
-	return before(p.recorded, recorded, delay)
+	began := before(p.recorded, recorded, limits.WorkSlack+limits.UnrecordedReadDelay)
+	// A stall of the replica alone shows only as a gap in its work. The unit after the gap may have begun
+	// when it was due. A gap that is long enough to cost a lease is judged by that lease instead; see
+	// StallsAtWork.
+	if n, _ := slices.BinarySearch(h.Units, recorded); n > 0 && recorded-h.Units[n-1] < limits.LongStall(p.TTL) {
+		began = min(began, h.Units[n-1]+p.Profile.Work.Every.D()-limits.WorkSlack)
+	}
+	return began
 }
 
 // ReplicasHaveLease reports whether there is any sign that the lock of an application has a lease: the
@@ -139,16 +145,39 @@ func (t *Timeline) FirstKnownLease(client int, at time.Duration) time.Duration {
 	return index.Never
 }
 
+// firstPossibleLease returns the time before which the replica's process that runs at the given time
+// cannot have had the lock. That is the process's first request. It is the start of the process if no
+// request precedes the first work, because the requests for the lock are then not recorded.
+func (t *Timeline) firstPossibleLease(client int, at time.Duration) time.Duration {
+	start := t.LastEvent(client, at, history.OpStart)
+	for _, e := range t.Index.Events[start+1:] {
+		if e.Time() > at || e.Client == client && (e.Op == history.OpWork || e.Op == history.OpTask) {
+			break
+		}
+		if e.Client == client && (e.Op == history.OpRequest || e.Op == history.OpClaim) {
+			return e.Time()
+		}
+	}
+	if start < 0 {
+		return 0
+	}
+	return t.Index.Events[start].Time()
+}
+
+// ReplicaMayLapse reports whether a stall may have let the lease of a replica run out by the given time.
+// The process in question is the one that runs at that time.
+func (p *Pass) ReplicaMayLapse(client int, at time.Duration) bool {
+	stalls := p.Since(p.FirstKnownLease(client, at)).withoutStallsBefore(p.firstPossibleLease(client, at)).LongStalls()
+	return slices.ContainsFunc(stalls, func(s index.Span) bool { return p.ReplicaLapse(client, s, at) <= at })
+}
+
 // ReplicaLapse returns the earliest time at which the given stall may have let the lease of a replica
 // run out. The last argument selects the replica's process, which is the one that runs at that time.
 func (t *Timeline) ReplicaLapse(client int, stall index.Span, at time.Duration) time.Duration {
 	// Whatever its length, a lease has some time to spare when its holder begins to work.
-	lapse := min(stall.From, t.FirstKnownLease(client, at)) + limits.LongStall(t.TTL)
-	started := time.Duration(0)
-	if i := t.LastEvent(client, at, history.OpStart); i >= 0 {
-		started = t.Index.Events[i].Time()
-	}
-	if t.Contract.Lease == history.Renewed { // the length is known, and no lease is older than its process
+	started := t.firstPossibleLease(client, at)
+	lapse := max(started, min(stall.From, t.FirstKnownLease(client, at))) + limits.LongStall(t.TTL)
+	if t.Contract.Lease == history.Renewed { // the length is known
 		lapse = max(lapse, started+limits.ShortestFixedLease(t.TTL))
 	}
 	// A request that states a lease has renewed that lease, if it reached the server in time. A later
@@ -171,7 +200,7 @@ const (
 	// TimeoutError means that something took too long, or that a lease, session or connection ended.
 	TimeoutError
 	// ServerError means that the server has rejected a request for what the request asked, which it
-	// would have done at any speed.
+	// would have done at any speed. A stall can cause that only by ending a lease.
 	ServerError
 )
 
