@@ -165,10 +165,12 @@ func TestProbeFindings(t *testing.T) {
 		}
 	}
 	accept("")
-	if _, advice, _ := strings.Cut(child(t, "probes", only), "to accept"); !strings.Contains(advice, id[1]) {
+	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
+	line := regexp.MustCompile(regexp.QuoteMeta(id[1]) + ".*").FindString(advice)
+	if line == "" {
 		t.Errorf("with an empty baseline, the advice is %q", advice)
 	}
-	accept(id[1])
+	accept(line)
 	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "(accepted)") {
 		t.Errorf("with a baseline:\n%s", out)
 	}

@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
@@ -41,7 +42,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	conclude(t, report.Section{Probes: sum})
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() {
-			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, f.ID)
+			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(f.IDs(), " "))
 		}
 	}
 }

@@ -1,7 +1,8 @@
 package explore
 
-// This file reads and updates baselines. A baseline is a text file that lists the IDs of known
-// findings, so that only new findings fail a run.
+// This file reads and updates baselines. A baseline is a text file that lists known findings, so
+// that only new findings fail a run. A line has the ID of a finding, followed by the IDs of the failures that
+// were folded into it. The line accepts those failures, and no others.
 
 import (
 	"errors"
@@ -24,7 +25,7 @@ const maxBaselineSize = 1 << 20
 
 // baselineHeader begins a new baseline file.
 const baselineHeader = `# Known findings of locksim probe, which do not fail a run.
-# One ID per line; # begins a comment.
+# A line has the ID of a finding, and those of the failures that it covers; # begins a comment.
 `
 
 // findingID matches a Finding.ID. It demands a slash, so that a file which was named as the baseline
@@ -34,8 +35,8 @@ var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 // swappedSuffix ends the IDs of a run with Config.Swapped.
 const swappedSuffix = ":swapped"
 
-// ReadBaseline returns the IDs in a baseline file, for Config.Accepted. The file has one Finding.ID
-// per line. Empty lines are ignored, and so is everything from a # to the end of its line.
+// ReadBaseline returns the IDs in a baseline file, for Config.Accepted. Spaces and line ends separate
+// the IDs. Everything from a # to the end of its line is ignored.
 func ReadBaseline(path string) ([]string, error) {
 	_, ids, err := readBaseline(path)
 	return ids, err
@@ -49,20 +50,19 @@ func readBaseline(path string) (text string, ids []string, err error) {
 	}
 	for i, line := range strings.Split(strings.TrimPrefix(string(b), "\uFEFF"), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		switch id := strings.TrimSpace(line); {
-		case id == "":
-		case !findingID.MatchString(id):
-			return "", nil, fmt.Errorf("%s:%d: want the ID of one finding", path, i+1)
-		default:
+		for id := range strings.FieldsSeq(line) {
+			if !findingID.MatchString(id) {
+				return "", nil, fmt.Errorf("%s:%d: want the IDs of a finding", path, i+1)
+			}
 			ids = append(ids, id)
 		}
 	}
 	return string(b), ids, nil
 }
 
-// UpdateBaseline appends the violations of s that a baseline file lacks, marks them as accepted, and
-// returns their IDs. It creates the file if necessary. It never removes a line, because a finding that
-// depends on timing need not show in every run.
+// UpdateBaseline appends a line for each violation of s that a baseline file lacks, marks the violations as
+// accepted, and returns the first ID of each new line. It creates the file if necessary. It never removes a
+// line, because a finding that depends on timing need not show in every run.
 func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	text, known, err := readBaseline(path)
 	perm := fs.FileMode(0o644)
@@ -78,10 +78,11 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 		text += "\n"
 	}
 	for _, f := range s.Findings {
-		if f.Grade == verdict.GradeViolation && !f.Unconfirmed && !slices.Contains(known, f.ID) {
-			added = append(added, f.ID)
-			known = append(known, f.ID)
-			text += f.ID + "  # " + humanize.Line(f.Title) + "\n"
+		missing := filter(f.IDs(), func(id string) bool { return !slices.Contains(known, id) })
+		if f.Grade == verdict.GradeViolation && !f.Unconfirmed && len(missing) > 0 {
+			added = append(added, missing[0])
+			known = append(known, missing...)
+			text += strings.Join(missing, " ") + "  # " + humanize.Line(f.Title) + "\n"
 		}
 	}
 	if err := statefile.Replace(path, []byte(text), perm); err != nil {
@@ -102,7 +103,7 @@ func (s *Summary) NoteStale(c Config) {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
 		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped
-		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.ID == id })
+		return ofOtherRun || slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return slices.Contains(f.IDs(), id) })
 	})
 	for _, f := range s.Findings {
 		if f.Fails() && slices.Contains(stale, f.Kind) {

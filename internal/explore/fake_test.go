@@ -125,13 +125,24 @@ func (q fakeQueue) explore(ctx context.Context, t rapid.TB, backendName string, 
 	return s
 }
 
-// baselineOf returns the IDs that --update-baseline writes for s.
-func baselineOf(t *testing.T, s *explore.Summary) []string {
+// updateBaseline writes a baseline for s. It returns the first ID of each line, and all IDs.
+func updateBaseline(t *testing.T, s *explore.Summary) (lines, ids []string) {
 	t.Helper()
-	ids, err := explore.UpdateBaseline(filepath.Join(t.TempDir(), "known.txt"), s)
+	path := filepath.Join(t.TempDir(), "known.txt")
+	lines, err := explore.UpdateBaseline(path, s)
 	if err != nil {
 		t.Fatal(err)
 	}
+	if ids, err = explore.ReadBaseline(path); err != nil {
+		t.Fatal(err)
+	}
+	return lines, ids
+}
+
+// baselineOf returns the IDs that --update-baseline writes for s.
+func baselineOf(t *testing.T, s *explore.Summary) []string {
+	t.Helper()
+	_, ids := updateBaseline(t, s)
 	return ids
 }
 

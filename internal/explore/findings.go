@@ -32,11 +32,12 @@ func (e *engine) regroup() (groups []*group, naming []*failure) {
 		return slices.ContainsFunc(g.members, func(f *failure) bool { return f.entry.Selected() })
 	})
 	for _, g := range groups {
-		g.id = e.id(g.failure)
+		id := e.id(g.failure)
 		if e.Swapped {
-			g.id += swappedSuffix
+			id += swappedSuffix
 		}
-		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, g.id)
+		g.ids = []string{id}
+		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, id)
 	}
 	// The rare groups go last, so that a finding is named after a failure that can be reproduced.
 	slices.SortStableFunc(groups, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })
@@ -80,12 +81,13 @@ func (e *engine) gravity(g *group) []int {
 }
 
 // attachSideEffects merges each bug into a graver bug that it accompanies, such as a failed call
-// that comes only together with two holders. An unconfirmed bug stays apart, so that a baseline which accepts
-// the graver bug does not hide the doubt.
+// that comes only together with two holders. The merged bug keeps its IDs. A bug stays apart if it is
+// unconfirmed, or if the baseline lists only one of the two, so that a known bug hides neither a doubt nor a new bug.
 func attachSideEffects(groups []*group) []*group {
 	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && g.confirmed && mayBeSideEffect(g.symptom) }) {
 		i := slices.IndexFunc(groups, func(graver *group) bool {
-			return graver != g && graver.isBug() && graver.confirmed && g.accompanies(graver)
+			other := graver != g && graver.isBug() && graver.confirmed
+			return other && graver.accepted == g.accepted && g.accompanies(graver)
 		})
 		if i >= 0 {
 			groups[i].absorb(g)
@@ -151,8 +153,8 @@ func (e *engine) id(f *failure) string {
 func (e *engine) describeGroup(g *group) finding.Finding {
 	f := describeSymptom(g.run(), g.symptom)
 	f.Kind = g.mechanism.Kind()
-	f.ID = g.id
-	f.Also = distinct(append([]string{f.Kind}, g.also...))[1:]
+	f.ID = g.ids[0]
+	f.Also = distinct(g.ids)[1:]
 	f.Accepted = g.accepted
 	f.Shown = len(g.sightings)
 	f.Runs = len(g.runs())

@@ -88,7 +88,7 @@ func summaryOf(entries []*entry, accepted []string) *Summary {
 func baselineOf(s *Summary) (ids []string) {
 	for _, f := range s.Findings {
 		if f.Grade == verdict.GradeViolation {
-			ids = append(ids, f.ID)
+			ids = append(ids, f.IDs()...)
 		}
 	}
 	return ids
@@ -105,7 +105,7 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 		for _, r := range s.Probes {
 			for _, symptom := range r.Verdict.Symptoms {
 				if !slices.ContainsFunc(s.Findings, func(f finding.Finding) bool {
-					named := slices.ContainsFunc(append([]string{f.ID}, f.Also...), func(id string) bool { return namesSymptom(id, symptom.Kind) })
+					named := slices.ContainsFunc(f.IDs(), func(id string) bool { return namesSymptom(id, symptom.Kind) })
 					grave := showsOverlap(symptom) || symptom.Kind == verdict.RanTwice || symptom.Kind == verdict.TakesNoTasks
 					led := !grave || f.Symptom.Kind == symptom.Kind
 					alike := f.Grade == symptom.Grade && f.Symptom.Declare == symptom.Declare
@@ -119,7 +119,7 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 	})
 }
 
-func TestBaselineAcceptsEachFindingByItsOwnID(t *testing.T) {
+func TestBaselineMustListEveryID(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		entries := drawEntries(t)
 		ids := baselineOf(summaryOf(entries, nil))
@@ -145,12 +145,13 @@ func TestBaselineTellsTheFaultsOfAnApplicationApart(t *testing.T) {
 		if all := summaryOf(e.entries, nil); len(all.Findings) != 1 {
 			t.Errorf("%s: %d findings, want 1", kind, len(all.Findings))
 		}
-		known := baselineOf(summaryOf(e.entries, nil))
-		if status, _ := summaryOf(e.entries[:2], known).Verdict(); len(known) != 1 || status != verdict.OK {
-			t.Errorf("%q does not accept the bug if one of its probes passes", known)
+		known := baselineOf(summaryOf(e.entries[:1], nil))
+		if status, _ := summaryOf(e.entries, known).Verdict(); status != verdict.Violation {
+			t.Errorf("%q accepts the same symptom after other faults", known)
 		}
-		if status, _ := summaryOf(e.entries[1:], known).Verdict(); status != verdict.Violation {
-			t.Errorf("%q accepts a bug that only other faults show", known)
+		known = baselineOf(summaryOf(e.entries, nil))
+		if status, _ := summaryOf(e.entries[1:], known).Verdict(); status != verdict.OK {
+			t.Errorf("%q does not accept the bug if one of its probes passes", known)
 		}
 	}
 }
@@ -159,7 +160,7 @@ func TestGroupingListsASymptomWithTheGraverOneThatItAccompanies(t *testing.T) {
 	e := testEngine()
 	e.addFailure(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders}, verdict.Symptom{Kind: verdict.CallFails})
 	s := summaryOf(e.entries, nil)
-	if !slices.Equal(baselineOf(s), []string{"A.acquire/no-fault/two-holders"}) || !slices.Equal(s.Findings[0].Also, []string{"A.acquire/no-fault/call-fails"}) {
+	if want := []string{"A.acquire/no-fault/two-holders", "A.acquire/no-fault/call-fails"}; len(s.Findings) != 1 || !slices.Equal(baselineOf(s), want) {
 		t.Errorf("%d findings with the IDs %q", len(s.Findings), baselineOf(s))
 	}
 }

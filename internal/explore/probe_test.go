@@ -277,8 +277,7 @@ func TestDeclaredLossSignalMustBeGiven(t *testing.T) {
 
 func TestAcceptedFindingsPassAndNewOnesFail(t *testing.T) {
 	c := explore.Config{Accepted: []string{"release/late/two-holders:release/2/delay-request:Get,Remove"}, Only: []string{"release"}}
-	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
-	// A further line does no harm.
+	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.Violation)
 	c.Accepted = append(c.Accepted, "release/late/lease-lost:release/2/delay-request:Get,Remove")
 	wantVerdict(t, run(t, toy{readThenRemove: true}.subject(), watchable, c), verdict.OK)
 	wantVerdict(t, run(t, toy{readThenRemove: true, hangsAfterError: true}.subject(), watchable, c), verdict.Violation)
@@ -417,7 +416,13 @@ func TestSetupErrorAfterMeasurement(t *testing.T) {
 }
 
 // kinds returns the kind of a finding, and of those that are folded into it.
-func kinds(f finding.Finding) []string { return append([]string{f.Kind}, f.Also...) }
+func kinds(f finding.Finding) (all []string) {
+	for _, id := range f.IDs() {
+		kind, _, _ := strings.Cut(id, ":")
+		all = append(all, kind)
+	}
+	return all
+}
 
 // All these bugs are of the kind release/late/two-holders.
 func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
@@ -426,7 +431,7 @@ func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
 	for i, known := range toys {
 		var accepted []string
 		for _, f := range run(t, known.subject(), watchable, explore.Config{Only: only}).Findings {
-			accepted = append(accepted, f.ID)
+			accepted = append(accepted, f.IDs()...)
 		}
 		for j, other := range toys {
 			s := run(t, other.subject(), watchable, explore.Config{Only: only, Accepted: accepted})
@@ -489,9 +494,10 @@ func TestOneBugHasOneID(t *testing.T) {
 	} {
 		config := allOr(c.only...)
 		config.Exhaustive = true
-		config.Accepted = baselineOf(t, run(t, c.toy.subject(), watchable, config))
-		if len(config.Accepted) != 1 {
-			t.Errorf("%+v has the IDs %q", c.toy, config.Accepted)
+		var lines []string
+		lines, config.Accepted = updateBaseline(t, run(t, c.toy.subject(), watchable, config))
+		if len(lines) != 1 {
+			t.Errorf("%+v has the lines %q", c.toy, lines)
 		}
 		wantVerdict(t, run(t, c.toy.subject(), watchable, config), verdict.OK)
 	}
@@ -550,7 +556,7 @@ func TestCheckAgreesWithReplay(t *testing.T) {
 func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	known, c := toy{renews: true, noDeadline: true, renewsOnce: true}, explore.Config{Only: []string{"hold", slow.Size("release/2/delay-request", "release/")}}
 	for _, f := range run(t, known.subject(), watchable, c).Findings {
-		c.Accepted = append(c.Accepted, f.ID)
+		c.Accepted = append(c.Accepted, f.IDs()...)
 	}
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.readThenRemove = true
@@ -561,7 +567,7 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 func TestFailingCallHidesNoTwoHolders(t *testing.T) {
 	lock, c := toy{failsIfOwn: true}, explore.Config{Only: []string{"A.acquire+A2.t"}}
 	for _, f := range run(t, lock.subject(), watchable, c).Findings {
-		c.Accepted = append(c.Accepted, f.ID)
+		c.Accepted = append(c.Accepted, f.IDs()...)
 	}
 	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
 	lock.freesAfterFailure = true
@@ -669,7 +675,7 @@ func TestFailFastStopsAtANewViolation(t *testing.T) {
 		t.Errorf("found %s in %d of %d probes", s.Findings[0].ID, len(s.Probes), s.Planned)
 	}
 	for _, f := range all.Findings {
-		c.Accepted = append(c.Accepted, f.ID)
+		c.Accepted = append(c.Accepted, f.IDs()...)
 	}
 	wantVerdict(t, run(t, subject, watchable, c), verdict.OK)
 }

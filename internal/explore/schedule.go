@@ -243,7 +243,7 @@ func (e *engine) review() error {
 		}
 	}
 	for _, g := range filter(e.groups, e.isNews) {
-		e.announced[g.failure] = g.id
+		e.announced[g.failure] = g.ids[0]
 		e.state.Violations++
 		if e.Found != nil {
 			e.Found(e.describeGroup(g))

@@ -20,35 +20,34 @@ type group struct {
 	*failure
 	// members are all failures of the group, beginning with the simplest.
 	members []*failure
-	// id is the line with which a baseline accepts the group. It follows from the naming failure alone, so it
-	// does not depend on which other probes have shown the same problem.
-	id string
-	// also has the kinds of the findings that were merged into this one.
-	also []string
-	// accepted reports that the baseline lists id.
+	// ids are the ID of the group, and those of the groups that were merged into it.
+	ids []string
+	// accepted reports that the baseline lists all of the ids.
 	accepted bool
 	// confirmed reports that the symptom cannot be due to a stall.
 	confirmed bool
 }
 
-// absorb adds the members of other to g.
+// absorb adds the members and the IDs of other to g.
 func (g *group) absorb(other *group) {
 	g.members = append(g.members, other.members...)
-	if other.id != "" {
-		g.also = append(append(g.also, other.mechanism.Kind()), other.also...)
-	}
+	g.ids = append(g.ids, other.ids...)
 }
 
 // shrink merges each group into the simplest group that it shrinks to, and returns the groups that
 // remain. groups must be sorted from the simplest on. A failure shrinks only to one with the same
-// symptom and grade.
+// symptom and grade. A failure that the baseline lacks never shrinks to one that the baseline has,
+// nor the other way round.
 //
-// Failures are shrunk twice, first by the rule dropsTo, and then by the bolder rule simplifiesTo. Each group
-// that remains is a finding, which a baseline accepts as a whole. So each rule needs a reason to think that two
-// failures have the same cause, or else a known bug would hide a new one.
+// Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
+// group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
+// groups in it. So a guess that two failures have the same cause shortens the report, but never
+// makes a baseline accept a failure that it does not list.
 func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
 	for _, g := range groups {
-		i := slices.IndexFunc(remaining, func(to *group) bool { return sameSymptom(g.symptom, to.symptom) && shrinksTo(g.failure, to) })
+		i := slices.IndexFunc(remaining, func(to *group) bool {
+			return sameSymptom(g.symptom, to.symptom) && g.accepted == to.accepted && shrinksTo(g.failure, to)
+		})
 		if i < 0 {
 			remaining = append(remaining, g)
 		} else {
@@ -84,7 +83,8 @@ func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.Und
 func (f *failure) dropsTo(to *group) bool {
 	switch {
 	case f.mechanism == to.mechanism:
-		return true
+		perProbe := f.isBug() && namerOf(f.run()).Grouping().IDPerProbe
+		return !perProbe || f.blamed.Name() == to.blamed.Name()
 	case !f.isBug() || f.mechanism.Call == workload.LockCall:
 		// The name of such a failure does not depend on its probe, so another name is another problem.
 		return false
@@ -111,9 +111,11 @@ func (f *failure) simplifiesTo(to *group) bool {
 	switch {
 	case !f.isBug():
 		return false
-	case f.rare() && !to.accepted:
+	case f.mechanism == to.mechanism:
+		return true
+	case f.rare():
 		// A race may show in any probe, and does not tell which call is to blame. So it joins any finding with
-		// its symptom. That is too wild a guess to let a baseline accept the race.
+		// its symptom.
 		return true
 	case rules.ByMechanismAlone:
 		return rules.SameCause(f.mechanism, to.mechanism)

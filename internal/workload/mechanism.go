@@ -160,10 +160,17 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 // Grouping says how a workload's failures are grouped into findings. Its rules apply only to bugs.
 // Here "bug" means a violation that the subject could not avoid by declaring another contract.
 type Grouping struct {
+	// IDPerProbe makes a baseline list each probe that shows a bug. Without it, the ID of the simplest
+	// probe stands for all probes that show the same mechanism. The report has one finding either way.
+	//
+	// Set IDPerProbe if Lockproof cannot see the subject's calls, as in an application. Two different
+	// bugs may then have the same mechanism, and differ only in the fault that provokes them. If they
+	// shared an ID, a baseline that accepts one would hide the other.
+	IDPerProbe bool
 	// SameCause reports whether two bugs with the same symptom probably have the same cause. Its two
 	// parameters are the mechanisms of the bugs, and the second belongs to the bug with the simpler
 	// probe. If the result is true, the report lists the first bug under the finding of the second.
-	// A baseline that accepts that finding accepts both bugs. SameCause must not be nil.
+	// A baseline must still list both bugs. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
 	// ByMechanismAlone makes package explore compare two bugs only with SameCause. If it is false,
 	// package explore also compares their probes. For example, if one probe shows a bug without any

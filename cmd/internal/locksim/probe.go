@@ -61,8 +61,8 @@ reported, but do not fail the run.
 With --subject given twice, the clients alternate between the two, as in a
 rolling upgrade. All probes then run twice, so that faults hit each subject.
 
-A baseline lists the IDs of known findings, one per line, so that only new
-ones fail the run. An ID accepts one finding, in all probes that show it.
+A baseline lists known findings, one per line, so that only new ones fail the
+run. --update-baseline writes each ID, followed by the failures it covers.
 
 ` + lookup.ApplicationHelp,
 		Example: `  locksim probe --subject natslock
@@ -237,7 +237,7 @@ func (f *probeFlags) update(s *explore.Summary, out *output) {
 		out.errs = append(out.errs, "--baseline: "+cli.ErrorLine(err))
 		return
 	}
-	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "id")+" to "+f.baseline)
+	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "line")+" to "+f.baseline)
 }
 
 // runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,

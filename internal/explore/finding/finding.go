@@ -20,7 +20,8 @@ type Finding struct {
 	// Kind is the beginning of ID, which bugs of the same sort have in common, such as
 	// "release/late/two-holders".
 	Kind string
-	// Also lists the other kinds of failures that are taken to have the same cause. ID accepts them too.
+	// Also lists the IDs of other failures that are taken to have the same cause. They follow ID on the
+	// finding's line in a baseline.
 	Also []string
 	// Title describes the finding in one line.
 	Title string
@@ -53,7 +54,7 @@ type Finding struct {
 	// Unconfirmed reports that an unrecorded stall could explain the symptom, which has not recurred, or
 	// that the checker could not decide the symptom.
 	Unconfirmed bool
-	// Accepted reports that the baseline lists the finding's ID.
+	// Accepted reports that the baseline lists all of the finding's IDs.
 	Accepted bool
 }
 
@@ -61,6 +62,9 @@ type Finding struct {
 func (f Finding) Fails() bool {
 	return f.Grade == verdict.GradeViolation && !f.Accepted && !f.Unconfirmed
 }
+
+// IDs returns ID and Also, which make up the line with which a baseline accepts the finding.
+func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
 // Cited returns the indexes in Run.History of the events that the checker cites, in ascending order.
 // It leaves out any index that the history does not have.

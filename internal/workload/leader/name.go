@@ -71,7 +71,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // are if both blame the same step, or if one of them blames the lock as a whole. The failure with the
 // simpler probe gets the finding, and the other failure is listed under it.
 func (Workload) Grouping() workload.Grouping {
-	return workload.Grouping{SameCause: func(m, simpler workload.Mechanism) bool {
+	return workload.Grouping{IDPerProbe: true, SameCause: func(m, simpler workload.Mechanism) bool {
 		if simpler.Trigger == orphaned && !m.General() {
 			// A user whose containers kill a replica's children may dismiss an "orphaned" finding. If a
 			// bug that a partition shows, for example, were listed under that finding, the user would

@@ -70,6 +70,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 // probe's failure needed no fault at all.
 func (Workload) Grouping() workload.Grouping {
 	return workload.Grouping{
+		IDPerProbe:       true,
 		SameCause:        func(m, simpler workload.Mechanism) bool { return simpler.Trigger == workload.NoFault || simpler == m },
 		ByMechanismAlone: true,
 	}
