@@ -96,7 +96,7 @@ type tally struct {
 	// ended counts the runs that have ended. It serves as a clock; see run.began.
 	ended int
 	// samples are the runs that were played outside the plan, and have not been adopted.
-	samples []run
+	samples []sample
 	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure
 	// groups are the findings.
@@ -169,11 +169,18 @@ func (e *engine) Forget(p workload.Planned) {
 	e.outdated = true
 }
 
-func (e *engine) Reset() {
+func (e *engine) Reset() (accusing []*executor.Result) {
 	e.queue.clear()
 	e.catalog = newCatalog()
 	clear(e.Unsupported)
 	e.player.StopIdle()
+	e.samples = filter(e.samples, func(s sample) bool { return workload.Accuses(s.Result) })
+	for _, s := range e.samples {
+		if s.err == nil {
+			accusing = append(accusing, s.Result)
+		}
+	}
+	return accusing
 }
 
 // scenarioOf returns the scenario in which p is played with the present profile.

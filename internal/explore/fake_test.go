@@ -7,6 +7,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -238,6 +239,53 @@ func TestInterruptKeepsTheHarmOfARunInProgress(t *testing.T) {
 		interrupt()
 		if accusesOfRunningTwice(s) != want {
 			t.Errorf("%s: findings %+v", text, s.Findings)
+		}
+	}
+}
+
+func TestInterruptKeepsTheHarmOfASample(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	q := fakeQueue{runs: map[int][]string{0: {runsTwice + "task! c2 9000-9003 Task=b"}}}
+	q.ending = func(ctx context.Context) error {
+		interrupt()
+		return ctx.Err()
+	}
+	q.measure = func(ctx context.Context, e *workload.Exploration) error {
+		_, err := e.Measure(ctx, queueProbes()[:1], 0)
+		return err
+	}
+	if s := q.explore(ctx, t, "nats", explore.Config{}); !accusesOfRunningTwice(s) {
+		t.Errorf("findings %+v", s.Findings)
+	}
+}
+
+func TestSampleThatDiesAfterHarmIsASuspect(t *testing.T) {
+	died := errors.New("the process died")
+	for _, goesOn := range []bool{true, false} {
+		measuring := true
+		q := fakeQueue{runs: map[int][]string{0: {runsTwice, runsOnce}}}
+		q.ending = func(context.Context) error {
+			if measuring {
+				return died
+			}
+			return nil
+		}
+		q.measure = func(ctx context.Context, e *workload.Exploration) error {
+			_, err := e.Measure(ctx, queueProbes()[:1], 0)
+			measuring = false
+			if goesOn {
+				e.Reset()
+				return nil
+			}
+			return err
+		}
+		s, err := explore.RunWorkload(t.Context(), q, subjects.Subject{}, scenario.Scenario{}, explore.Config{})
+		switch {
+		case goesOn && err == nil:
+			wantVerdict(t, s, verdict.Unknown)
+		case goesOn || !errors.Is(err, died) || !strings.Contains(err.Error(), "ran twice"):
+			t.Errorf("goes on %t: error %v", goesOn, err)
 		}
 	}
 }

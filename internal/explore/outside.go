@@ -5,6 +5,7 @@ package explore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -55,37 +56,64 @@ func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) 
 	return results, nil
 }
 
-// addSample remembers a run that was played outside the plan, unless it ended in an error. began is the
-// value of e.ended when the run began.
+// A sample is a run that was played outside the plan.
+type sample struct {
+	run
+	// err is the error in which the run ended. An interrupt is no such error; see cutShort.
+	err error
+}
+
+// addSample remembers a run that was played outside the plan. began is the value of e.ended when the run
+// began. A run that ended in an error is remembered only if it shows harm; see unknown.
 func (e *engine) addSample(r report, began int) {
-	if r.err == nil && r.result != nil {
-		e.samples = append(e.samples, e.newRun(r.result, began))
+	if r.whole() {
+		e.samples = append(e.samples, sample{run: e.newRun(r.result, began)})
+	} else if _, harmful := harmIn(r.result); harmful {
+		e.samples = append(e.samples, sample{run: e.newRun(r.result, began), err: r.err})
 	}
 }
 
+// whole reports whether the verdict of r counts: the run has ended without an error, or was cut short by an
+// interrupt.
+func (r report) whole() bool { return r.result != nil && (r.err == nil || r.result.Interrupted) }
+
 func (e *engine) Adopt(r *executor.Result) {
 	x := e.add(*r.Scenario.Probe)
-	i := slices.IndexFunc(e.samples, func(sample run) bool { return sample.Result == r })
+	i := slices.IndexFunc(e.samples, func(s sample) bool { return s.Result == r })
 	if i < 0 {
 		e.addRun(x, e.newRun(r, e.ended))
 		return
 	}
-	e.addRun(x, e.samples[i])
+	e.addRun(x, e.samples[i].run)
 	e.samples = slices.Delete(e.samples, i, i+1)
 }
 
 // adoptRemainingSamples adopts the samples that accuse the subject, if the workload has not, for example
-// because the measurement ended in an error.
+// because the measurement ended in an error. A sample that itself ended in an error becomes a suspect.
 //
 // A symptom of liveness does not count here, because its time limit follows from a profile that may be
 // incomplete. For example, a lock seems stuck after a crash until its slow takeover has been measured.
 func (e *engine) adoptRemainingSamples() {
 	for _, r := range slices.Clone(e.samples) {
+		if r.err != nil {
+			e.unknown(e.add(*r.Scenario.Probe), r.Result, r.err)
+			continue
+		}
 		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !isLiveness(r.Result, s) })
 		if workload.Accuses(r.Result) {
 			e.Adopt(r.Result)
 		}
 	}
+}
+
+// withHarm adds to err, which has ended the exploration, the harm that a sample showed before its own error.
+func (e *engine) withHarm(err error) error {
+	for _, s := range e.samples {
+		if harm, ok := harmIn(s.Result); ok {
+			return fmt.Errorf("%w\nbefore an error ended it, the probe %s showed %s", err, s.Scenario.Probe.Name(), harm)
+		}
+	}
+	return err
 }
 
 // isLiveness reports whether the symptom s of r says that something which should happen did not.
@@ -98,8 +126,7 @@ func isLiveness(r *executor.Result, s verdict.Symptom) bool {
 // recordLate adds a run of x that has ended after the exploration did, if that run has a violation. Any
 // other such run is dropped, so that its probe counts as not run.
 func (e *engine) recordLate(x *entry, r report) {
-	whole := r.result != nil && (r.err == nil || r.result.Interrupted)
-	if whole && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
+	if r.whole() && slices.ContainsFunc(r.result.Verdict.Symptoms, verdict.Symptom.Violates) {
 		e.addRun(x, e.newRun(r.result, x.began))
 	}
 }
@@ -110,12 +137,22 @@ func (e *engine) recordLate(x *entry, r report) {
 // An interrupt cancels calls and kills processes, and the history does not say so. For example, c0 is killed,
 // the server ends its session, and c1 is granted the lock while c0 still seems to hold it. Liveness is not
 // judged at all, because what was missing might still have come.
+//
+// The time of a symptom does not tell whether it came before the interrupt. If c0 and c1 both work until they are
+// killed, that time is the end of their overlap. So cutShort checks the history as it stood before the interrupt.
 func cutShort(r *executor.Result, ago time.Duration) {
 	r.Interrupted = true
 	// The run has ended by now, so this is no later than the interrupt. The margin allows for noticing the
 	// interrupt late.
 	before := r.Params.End - ago - limits.LongStall(r.Params.TTL)
+	part := workload.Until(r, max(0, before))
+	all := r.Verdict.Symptoms
+	r.Verdict = part.Verdict
+	r.Outcome.Status = part.Outcome.Status
+	r.Outcome.Reason = part.Outcome.Reason
 	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
-		return s.At < before && workload.Harms(s) && !isLiveness(r, s)
+		// A symptom that only the shortened history has is due to the cut.
+		stays := slices.ContainsFunc(all, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
+		return stays && workload.Harms(s) && !isLiveness(r, s)
 	})
 }

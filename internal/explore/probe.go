@@ -49,13 +49,15 @@ func runWorkload(
 	case errors.Is(err, errFailFast):
 		e.Incomplete = err.Error()
 		e.Note(e.Incomplete)
-	case failed && !errors.Is(err, executor.ErrBypassed) && !errors.Is(err, workload.ErrWrongKind):
-		// The violations that were found before the error still count. They do not after the two errors
-		// above, which show that the probes have tested the wrong thing.
+	case errors.Is(err, executor.ErrBypassed), errors.Is(err, workload.ErrWrongKind):
+		// The probes have tested the wrong thing, so nothing that they have shown counts.
+		return nil, err
+	case failed:
+		// The violations that were found before the error still count.
 		e.Incomplete = "an error ended the run: " + err.Error()
 		e.Note(e.Incomplete)
 	default:
-		return nil, err
+		return nil, e.withHarm(err)
 	}
 	return e.summarize(), nil
 }

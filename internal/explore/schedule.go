@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // The parts of the queue, from its front. They are the first element of a job's order.
@@ -217,15 +216,24 @@ func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executo
 		Scenario: e.scenarioOf(x.probe),
 		Outcome:  &executor.Outcome{Status: executor.ProbeUnknown, Reason: err.Error()},
 	}
-	if partial == nil {
-		return r
-	}
-	harms := func(s verdict.Symptom) bool { return s.Violates() && workload.Harms(s) }
-	if i := slices.IndexFunc(partial.Verdict.Symptoms, harms); i >= 0 {
-		r.Outcome.Reason = inWords(partial.Verdict.Symptoms[i].Kind) + " in a run that ended in an error: " + err.Error()
+	if harm, ok := harmIn(partial); ok {
+		r.Outcome.Reason = harm + " in a run that ended in an error: " + err.Error()
 		x.suspect = r
 	}
 	return r
+}
+
+// harmIn names a violation of r that does harm, such as "two holders". ok is false if r has none, or is nil.
+func harmIn(r *executor.Result) (harm string, ok bool) {
+	if r == nil {
+		return "", false
+	}
+	for _, s := range r.Verdict.Symptoms {
+		if s.Violates() && workload.Harms(s) {
+			return inWords(s.Kind), true
+		}
+	}
+	return "", false
 }
 
 // errFailFast ends a run with Config.FailFast.

@@ -18,22 +18,39 @@ func firesAt(at time.Duration, f fault.Fault) history.Event {
 	return history.Event{At: int64(at), Client: f.Target, Op: history.OpFault, Phase: history.Invoke, Fault: &f}
 }
 
+// overlapFrom returns a checked run of 9s with a partition at 5s. c0 works throughout, and c1 from the given time on.
+func overlapFrom(t *testing.T, rivalFrom time.Duration) *executor.Result {
+	cut := fault.Fault{Effect: fault.Partition}
+	r := &executor.Result{History: history.Events{firesAt(5*time.Second, cut)}}
+	profile := history.Profile{Work: history.Work{Every: history.Duration(100 * time.Millisecond)}}
+	r.Params = history.Params{Kind: history.KindLeader, TTL: time.Second, End: 9 * time.Second, Clients: 2, Profile: &profile}
+	r.Scenario.Probe = &script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: cut, Profile: profile}
+	for client, from := range []time.Duration{time.Millisecond, rivalFrom} {
+		r.History = append(r.History, history.Event{At: int64(from), Client: client, Op: history.OpStart, Phase: history.Info})
+		for at := from; at < r.Params.End; at += 100 * time.Millisecond {
+			r.History = append(r.History, history.Event{At: int64(at), Client: client, Op: history.OpWork, Phase: history.Info})
+		}
+	}
+	historytest.Sort(r.History)
+	Check(t.Context(), r)
+	return r
+}
+
+func TestInterruptKeepsAnOverlapThatIsStillGoingOn(t *testing.T) {
+	const ago = 2 * time.Second
+	for rivalFrom, want := range map[time.Duration]int{time.Second: 1, 7 * time.Second: 0} {
+		r := overlapFrom(t, rivalFrom)
+		cutShort(r, ago)
+		if len(Findings(r)) != want {
+			t.Errorf("c1 works from %s: symptoms %+v", rivalFrom, r.Verdict.Symptoms)
+		}
+	}
+}
+
 // The time of the symptom is the end of the overlap, which comes after the fault in both cases.
 func TestFaultIsBlamedOnlyIfTheOverlapBeganAfterIt(t *testing.T) {
-	cut := fault.Fault{Effect: fault.Partition}
 	for rivalFrom, want := range map[time.Duration]string{time.Second: "with no fault", 6 * time.Second: "A partition"} {
-		r := &executor.Result{History: history.Events{firesAt(5*time.Second, cut)}}
-		profile := history.Profile{Work: history.Work{Every: history.Duration(100 * time.Millisecond)}}
-		r.Params = history.Params{Kind: history.KindLeader, TTL: time.Second, End: 9 * time.Second, Clients: 2, Profile: &profile}
-		r.Scenario.Probe = &script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: cut, Profile: profile}
-		for client, from := range []time.Duration{time.Millisecond, rivalFrom} {
-			r.History = append(r.History, history.Event{At: int64(from), Client: client, Op: history.OpStart, Phase: history.Info})
-			for at := from; at < r.Params.End; at += 100 * time.Millisecond {
-				r.History = append(r.History, history.Event{At: int64(at), Client: client, Op: history.OpWork, Phase: history.Info})
-			}
-		}
-		historytest.Sort(r.History)
-		Check(t.Context(), r)
+		r := overlapFrom(t, rivalFrom)
 		all := Findings(r)
 		if len(all) != 1 || !strings.Contains(all[0].Title, want) {
 			t.Fatalf("want %q, got %+v of %+v", want, all, r.Verdict)

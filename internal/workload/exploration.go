@@ -67,8 +67,11 @@ type Explorer interface {
 	// progress, and empties both the plan and the map Facts.Unsupported. It also stops the idle
 	// clients that were kept from earlier probes for reuse.
 	//
+	// Reset returns the runs of the failed measurement that were complete, and for which [Accuses] is
+	// true. The workload should treat them like the runs of its next measurement; see Adopt.
+	//
 	// Reset must not be called once Planned.Ran is true for any probe.
-	Reset()
+	Reset() (accusing []*executor.Result)
 
 	// PlayNow plays and checks the probe of the given Assignment. Unlike Add, it uses the profile
 	// that the probe carries, and not Facts.Profile. It does not wait for other probes to finish

@@ -57,19 +57,26 @@ func shownBefore(r *executor.Result, s verdict.Symptom, at time.Duration) verdic
 	if end < 0 {
 		return s
 	}
-	part := *r
-	part.History = r.History[:slices.IndexFunc(r.History, func(e history.Event) bool { return e.Time() > end })]
-	part.Params.End = end
-	part.Params.HealAt = min(r.Params.HealAt, end)
-	part.Outcome = new(executor.Outcome)
-	Judge(context.Background(), &part)
-	for _, o := range part.Verdict.Symptoms {
+	for _, o := range Until(r, end).Verdict.Symptoms {
 		sameExcuse := o.Grade == s.Grade && o.Lacks == s.Lacks && o.Declare == s.Declare
 		if o.Kind == s.Kind && sameExcuse && !o.Undecided {
 			return o
 		}
 	}
 	return s
+}
+
+// Until returns a checked copy of the run r, as if r had ended at the given time.
+func Until(r *executor.Result, end time.Duration) *executor.Result {
+	part := *r
+	if i := slices.IndexFunc(r.History, func(e history.Event) bool { return e.Time() > end }); i >= 0 {
+		part.History = r.History[:i]
+	}
+	part.Params.End = end
+	part.Params.HealAt = min(r.Params.HealAt, end)
+	part.Outcome = new(executor.Outcome)
+	Judge(context.Background(), &part)
+	return &part
 }
 
 // withOnly returns the probe p without the faults that are not among those that have fired, and

@@ -135,10 +135,14 @@ func (e *planner) explore(ctx context.Context) error {
 // startOver empties the plan, clears the planner's own fields, and stops the sharing of processes.
 // From now on each process has only one client at a time, although it may still serve one probe
 // after another (executor.Reused).
+//
+// The samples that accuse the lock are kept, so that adoptSamples checks them with the final profile,
+// and has their probes repeated.
 func (e *planner) startOver() {
-	e.Reset()
+	accusing := e.Reset()
 	e.Placement = executor.Reused
 	*e = *newPlanner(e.Exploration)
+	e.samples = accusing
 }
 
 // place lets the clients of different probes share processes, if the adapter says that they can and

@@ -19,11 +19,16 @@ import (
 type fakeExplorer struct {
 	workload.Explorer
 	plan []workload.Planned
+	// accusing is what Reset returns.
+	accusing []*executor.Result
 }
 
 func (f *fakeExplorer) Plan() []workload.Planned { return f.plan }
 
-func (f *fakeExplorer) Reset() { f.plan = nil }
+func (f *fakeExplorer) Reset() []*executor.Result {
+	f.plan = nil
+	return f.accusing
+}
 
 func (f *fakeExplorer) Find(name string) workload.Planned {
 	if i := slices.IndexFunc(f.plan, func(x workload.Planned) bool { return x.Probe().Name() == name }); i >= 0 {
@@ -72,6 +77,16 @@ func TestStartOverForgetsSteps(t *testing.T) {
 	e.startOver()
 	if len(e.scriptOf) > 0 || len(e.samples) > 0 {
 		t.Errorf("%d samples and the steps %v are left", len(e.samples), e.scriptOf)
+	}
+}
+
+func TestStartOverKeepsTheSamplesThatAccuse(t *testing.T) {
+	e := testPlanner()
+	accusing := []*executor.Result{{}}
+	e.Explorer = &fakeExplorer{accusing: accusing}
+	e.startOver()
+	if !slices.Equal(e.samples, accusing) {
+		t.Errorf("the samples are %v", e.samples)
 	}
 }
 
