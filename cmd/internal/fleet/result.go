@@ -96,10 +96,11 @@ func (s *Sweep) resultOf(ctx context.Context, key string) (*Result, error) {
 	if err != nil {
 		return nil, s.invalidResult(key, err)
 	}
-	var labeled bool
-	if r.Data, labeled = bytes.CutPrefix(r.Data, s.label(key)); !labeled {
+	data, labeled := bytes.CutPrefix(r.Data, s.label(key))
+	if !labeled {
 		return nil, s.invalidResult(key, errors.New("it is that of another job"))
 	}
+	r.Data = data
 	return r, nil
 }
 
