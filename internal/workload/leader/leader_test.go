@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -81,6 +82,11 @@ func TestServices(t *testing.T) {
 			t.Fatal(err)
 		}
 		apptest.SkipIfStalled(t, s)
+		stalled := slices.ContainsFunc(s.Probes, func(r *executor.Result) bool { return r.Counters.Stalled > 0 })
+		if bug == "fails-open" && stalled && apptest.Violations(s) == "in-turn/no-fault/late-work" {
+			// A stall made a request time out, so the bug was found even before the partition.
+			want.kind = "in-turn/no-fault/late-work"
+		}
 		if status, why := s.Verdict(); apptest.Violations(s) != want.kind || want.kind == "" && status != verdict.OK {
 			t.Fatalf("got %q, %s %s; want %q", apptest.Violations(s), status, why, want.kind)
 		}
