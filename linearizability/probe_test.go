@@ -448,11 +448,15 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; cut! c0 3-4", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-160", "not-freed"},
 	{"fixed; acquire c0 0-1; release c0 2-10; acquire c1 500-501 fail Held Try; delay! c0 1-161", ""},
-	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1520-1530; acquire c1 2000-2001 fail Held Try", ""},
-	{"fixed; cut! c0 0-1; acquire c0 1519-1520; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
-	// So does the release of a lease that a client got by retrying a failed acquire after the fault.
+	{"fixed; cut! c2 0-1; acquire c0 1519-1520; release c0 1520-1530; acquire c1 2000-2001 fail Held Try", ""},
+	{"fixed; cut! c2 0-1; acquire c0 1519-1520; release c0 1521-1530; acquire c1 2000-2001 fail Held Try", "not-freed"},
+	// So does the release of a lease that a client got despite a fault, whether the library or its caller tried again.
+	{"fixed; cut! c0 1-2; acquire c0 0-5; release c0 6-10; acquire c1 500-501 fail Held Try", "not-freed"},
+	{"fixed; cut! c0 1-7; acquire c0 0-5; release c0 6-10; acquire c1 500-501 fail Held Try", ""},
+	{"fixed; delay! c0 1-201; acquire c0 0-180; release c0 202-210; acquire c1 500-501 fail Held Try", ""},
+	{"fixed; cut! c0 1-2; acquire c0 0-3 info; give-up c0 2; acquire c0 4-5; release c0 6-10; acquire c1 500-501 fail Held Try", ""},
 	{"fixed; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", "not-freed"},
-	{"fixed; cut! c0 1-5; acquire c0 0-3 info; acquire c0 4-6; release c0 7-10; acquire c1 261-262 fail Held Try", ""},
+	{"fixed; cut! c0 1-5; acquire c0 0-3 info; acquire c0 4-6; release c0 7-10; acquire c1 261-262 fail Held Try", "not-freed"},
 	{"fixed; cut! c2 1-2; acquire c2 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
 	{"fixed; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5 shared; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
 	{"fixed; Holders=2; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
@@ -504,6 +508,8 @@ var probeCases = []struct{ history, want string }{
 	{"renewed; acquire c0 0-1; crash c0 2; acquire c1 3-500", ""},
 	{"renewed tied; acquire c0 0-1; crash c0 2; acquire c1 3-4", ""},
 	{"renewed permanent; acquire c0 0-1; crash c0 2; acquire c1 3-3000", "short-lease"},
+	{"renewed permanent; acquire c0 0-1; crash c0 2; start! c0 5; acquire c1 3-3000", ""},
+	{"renewed permanent; acquire c0 0-1; crash c0 2; acquire c1 3-3000; start! c0 3000", "short-lease"},
 	{"renewed permanent; acquire c0 0-1; crash c0 2; lost-write! c0 5-6; acquire c1 3-3000", ""},
 	{"renewed permanent; acquire c0 0-1; crash c0 2; acquire c0 10-11; release c0 12-13; acquire c1 3-3000", ""},
 	// No excuse covers an answer "valid" to a query that began after the other grant.

@@ -102,14 +102,24 @@ func (p *player) crash(role int) {
 		p.fail(p.Restart(0, role))
 		return
 	}
-	end, err := p.Inject(fault.Fault{Effect: fault.Crash, Target: victim}, nil)
-	if err == nil {
-		err = end()
+	restart := p.kill()
+	restart()
+}
+
+// kill kills the victim's process, and returns a function that starts a new one.
+func (p *player) kill() (restart func()) {
+	if p.halted() {
+		return func() {}
 	}
-	p.fail(err)
+	end, err := p.Inject(fault.Fault{Effect: fault.Crash, Target: victim}, nil)
+	if err != nil {
+		p.fail(err)
+		return func() {}
+	}
 	p.crashed = true
 	// Put off the warm-up of the victim's new process until its next acquire. A script may crash the
 	// victim in order to measure how soon its lease expires, and must then let the contender acquire at
 	// once. A warm-up now would hold that up.
 	p.cold = true
+	return func() { p.fail(end()) }
 }

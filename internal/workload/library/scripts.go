@@ -113,7 +113,13 @@ func (p *player) handOver(a *executor.Acquisition) {
 // expire lets the contender take over the lock from a holder that has crashed.
 func (p *player) expire() {
 	p.acquire(victim)
-	p.crash(victim)
+	restart := p.kill()
+	if p.contract.Lease == history.Permanent {
+		// Keep the victim down, because its new process may rightly remove the record of the old one.
+		defer restart()
+	} else {
+		restart()
+	}
 	next := p.start(contender, blocking)
 	m := p.probe.Profile
 	limit := limits.TakeoverLimit(m, p.scenario.TTL.D())

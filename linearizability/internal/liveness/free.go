@@ -85,10 +85,10 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// comments below call a hold, call or fault "recent" if it lasted until "expired" or later, even
 	// if that was long before "at".
 	expired := since - p.Expiry
-	// clearedAt has, by client, the start of a call that must have removed whatever the client had left
-	// in the store, so that its earlier calls and faults no longer matter. There are two such calls:
+	// clearedAt has, by client, the start of a release that must have removed whatever the client had
+	// left in the store, so that its earlier calls and faults no longer matter. There are two such calls:
 	//   - A release is canceled and fails, and the client calls release again.
-	//   - An acquire fails, and the client retries it, is granted the lock, and releases it.
+	//   - The client is granted the lock despite a fault, and releases it after the fault.
 	clearedAt := map[int]time.Duration{}
 
 	// A recent hold that was not definitely released may have left its lease in the store, unless
@@ -101,10 +101,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		if last == nil {
 			return notAtAll, 0
 		}
-		if first != last && first.Canceled != index.Never {
+		if first != last && first.Canceled != index.Never || leavesNothing(p, h, last) {
 			clearedAt[h.Client] = last.From
-		} else if retriesAfterFaults(p, h) {
-			clearedAt[h.Client] = h.Acquire.From
 		}
 		since = max(since, last.To)
 	}
@@ -145,19 +143,35 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	return how, since
 }
 
-// retriesAfterFaults reports whether the acquire of h was the retry of an acquire that had failed
-// with an error, and began after all faults had healed. The grant must also prove that no other lease
-// was left in the store, so h must be the exclusive hold of a lock with one permit.
-func retriesAfterFaults(p *timeline.Pass, h *index.Hold) bool {
-	if _, healed := p.FaultScope(h.Client, h.Acquire.From); healed > h.Acquire.From || h.Mode == history.Shared || p.Permits() > 1 {
+// leavesNothing reports whether the given release of h must have left no lease of its client in the
+// store, whatever faults the client had before.
+//
+// For example, a write of c0 takes the lock, but its reply is lost. The library or its caller tries
+// again, and c0 is granted the lock. The grant proves that the store has no other lease, provided that
+// h is the exclusive hold of a lock with one permit. So the lock must be free after the release, unless
+// something else of c0 may have taken the lock since the grant.
+func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
+	if h.Mode == history.Shared || p.Permits() > 1 || release.Op != history.OpRelease {
 		return false
 	}
-	for _, k := range slices.Backward(p.Calls) {
-		if k.Client == h.Client && k.Lock == h.Lock && k.From < h.Acquire.From {
-			return k.Op == history.OpAcquire && k.Failed() && k.Canceled == index.Never && k.To <= h.Acquire.From
+	for _, f := range p.Faults {
+		// A request that f has delayed may arrive some time after f has healed, and rightly take the
+		// lock. It is taken to have arrived only once a whole acquire has followed.
+		healedBy := h.Acquire.From
+		if f.Effect == fault.DelayReply || f.Impact() == faulttable.Cuts && f.Effect != fault.DuplicateRequest {
+			healedBy = release.From
+		}
+		if f.Hits(h.Client) && f.From <= release.From && f.To > healedBy {
+			return false
 		}
 	}
-	return false
+	// The library may still be working on a call that was canceled. And a call that failed after the
+	// acquire began may have left something that the grant does not rule out, such as a place in a queue.
+	return !slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
+		canceled := k.Canceled < release.From && k.To > h.Acquire.From-p.Expiry
+		failed := k.Failed() && k.To > h.Acquire.From && k.From < release.From
+		return k.Client == h.Client && k.Lock == h.Lock && (canceled || failed)
+	})
 }
 
 // releaseCalls returns two of the calls that tried to release h. There may be several, because the

@@ -171,10 +171,9 @@ func leaseIsPermanent(p *timeline.Pass) {
 			continue
 		}
 		// The lease may have ended without an expiry. The server may have lost it, or another thread of
-		// the holder may have released it. Or the holder's new process may have asked for the lock, found
-		// its own record, and released that.
-		askedAgain := p.LastEvent(h.Client, next.From, history.OpAcquire) > h.Ended
-		freedByClient := askedAgain || p.SharedWithThread(h) || h.Grant.MayEndEarly
+		// the holder may have released it. Or the holder's new process may have removed its own record,
+		// when it started or when it asked for the lock.
+		freedByClient := restarted(p, h, next.From) || p.SharedWithThread(h) || h.Grant.MayEndEarly
 		if p.Exempts(p.ServerFault(h) <= next.From, index.ExemptTampered) || p.Exempts(freedByClient, index.ExemptOwnLease) {
 			continue
 		}
@@ -187,6 +186,22 @@ func leaseIsPermanent(p *timeline.Pass) {
 			"was granted the lock %s after c%d, which had crashed, though the lease is declared permanent",
 			index.Text(next.From-h.Acquire.To), h.Client)
 	}
+}
+
+// restarted reports whether the client of h, which a crash has ended, had a new process before the given
+// time. That process starts when the injected crash ends, which may be long before its OpStart.
+func restarted(p *timeline.Pass, h *index.Hold, before time.Duration) bool {
+	for _, e := range p.Index.Events[h.Ended:] {
+		if e.Time() >= before {
+			break
+		}
+		crashEnds := e.Op == history.OpFault && e.Phase == history.OK && e.Fault != nil && e.Fault.Effect == fault.Crash
+		asks := e.Op == history.OpAcquire && e.Phase == history.Invoke
+		if e.Client == h.Client && (crashEnds || asks || e.Op == history.OpStart) {
+			return true
+		}
+	}
+	return false
 }
 
 // grantReplicated checks a lock that promises to grant only once a backup server has a copy of the
