@@ -86,6 +86,15 @@ func TestLongLeaseDeclaredPermanentIsSeenToExpire(t *testing.T) {
 	}
 }
 
+// A baseline may accept the violation of the selected probe, and the run would then pass.
+func TestDeclarationIsTestedDespiteAViolation(t *testing.T) {
+	subject := neverExpiring(toy{shortLease: true, recordLasts: 30 * time.Second, sharedByThreads: true}, history.Permanent)
+	subject.Contract.SharedByThreads = false
+	s := run(t, subject, watchable, explore.Config{Only: []string{script.Threads}, Exhaustive: true})
+	violation(t, s, script.Threads, verdict.TwoHolders)
+	violation(t, s, script.Crashed, verdict.ShortLease)
+}
+
 func TestPermanentLeaseIsWatched(t *testing.T) {
 	s := run(t, neverExpiring(toy{}, history.Permanent), watchable, only(script.Once))
 	if wantVerdict(t, s, verdict.OK); s.Profile.Outlasted.D() < time.Minute {

@@ -69,14 +69,15 @@ func (e *engine) explore(ctx context.Context) error {
 	defer cancel()
 	e.progress()
 	return e.workload.Explore(ctx, &workload.Exploration{
-		Explorer: e,
-		Facts:    &e.Facts,
-		Subject:  e.subject,
-		Scenario: e.scenario,
-		Backends: e.Backends,
-		Only:     e.Only,
-		Strict:   e.Strict,
-		Budget:   e.Budget,
+		Explorer:   e,
+		Facts:      &e.Facts,
+		Subject:    e.subject,
+		Scenario:   e.scenario,
+		Backends:   e.Backends,
+		Only:       e.Only,
+		Strict:     e.Strict,
+		Budget:     e.Budget,
+		Exhaustive: e.exhaustive(),
 	})
 }
 

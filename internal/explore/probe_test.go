@@ -100,6 +100,7 @@ func TestCorrectLocksPass(t *testing.T) {
 		"session":               {toy{renews: true, signals: true, session: true}, nil},
 		"adoption":              {toy{adopts: true}, nil},
 		"adoption, no deadline": {toy{adopts: true, noDeadline: true}, stale},
+		"ticks":                 {toy{renews: true, ticks: true}, nil},
 		"adoption, renewed":     {toy{adopts: true, repeats: true, renews: true}, nil},
 		"pings":                 {toy{renews: true, pings: true}, nil},
 		"session, no deadline":  {toy{renews: true, signals: true, session: true, noDeadline: true}, stale},
@@ -186,6 +187,7 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 		{toy{renews: true, adopts: true, repeats: true, adoptionOnlyReads: true}, "second-fault/interrupted/two-holders", "acquire/1/delay-reply/then/0/partition/tries"},
 		{toy{adopts: true, adoptionCounts: true}, "A.release/after-fault/not-freed", "acquire/1/lose-reply/retries/A.release"},
 		{toy{renews: true, adopts: true, adoptionCounts: true}, "A.release/after-fault/not-freed", "acquire/1/lose-reply/retries/A.release"},
+		{toy{renews: true, adopts: true, repeats: true, adoptionCounts: true}, "A.release/after-fault/not-freed", "acquire/1/lose-reply/retries/A.release"},
 		{toy{reentrant: true, innerReleaseFrees: true}, "A.acquire+A.reenter/no-fault/two-holders", ""},
 		{toy{renews: true, noDeadline: true, renewsOnce: true}, "A.acquire/no-fault/two-holders", ""},
 		{toy{manual: true, renewalOnlyReads: true}, "A.acquire+A.renew+pass/no-fault/two-holders", ""},
@@ -227,6 +229,23 @@ func TestBugsAreFoundAndNamed(t *testing.T) {
 			if err != nil || again.TraceHash != first.TraceHash || again.Verdict.Verdict != verdict.Violation {
 				t.Errorf("the replay differs: %v", err)
 			}
+		})
+	}
+}
+
+// Each lock miscounts its lease after the first fault. Its next renewal repairs that, so only the cut shows it.
+func TestCutComesBeforeTheNextRenewal(t *testing.T) {
+	for parent, c := range map[string]struct{ correct, faulty toy }{
+		"hold/2/delay-reply/brief": {toy{renews: true, ticks: true}, toy{renews: true, ticks: true, renewalFromReply: true}},
+		"acquire/1/delay-reply": {
+			toy{renews: true, adopts: true, repeats: true}, toy{renews: true, adopts: true, repeats: true, adoptionOnlyReads: true},
+		},
+	} {
+		t.Run(parent, func(t *testing.T) {
+			name := parent + "/then/0/partition/tries"
+			wantVerdict(t, run(t, c.correct.subject(), watchable, only(name)), verdict.OK)
+			// A probe is followed up only if it has passed.
+			violation(t, run(t, c.faulty.subject(), watchable, only(name)), name, verdict.TwoHolders)
 		})
 	}
 }

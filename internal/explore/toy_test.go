@@ -28,6 +28,7 @@ type toy struct {
 	retries                                                 bool // with renews: a renewal is sent three times, as after conflicts on a slow host
 	adopts                                                  bool // after a failed acquire, the next one takes over the record that it may have left
 	repeats                                                 bool // with adopts: an acquire whose write has failed makes the next attempt itself
+	ticks                                                   bool // with renews: a renewal is due at every tenth of the ttl, and is sent at once if it is overdue
 	// refusals, if set, counts the refused writes of all clients. A holder then renews after each.
 	refusals *atomic.Int64
 	// Bugs:
@@ -135,6 +136,7 @@ type toyLease struct {
 	stop    func()       // stops the renewals
 	fragile bool
 	adopted bool
+	due     time.Duration  // of the next renewal, with ticks
 	wake    *lock.Revision // only with wakeUpIsHandOff
 
 	mu    sync.Mutex
@@ -430,6 +432,10 @@ func (l *toyLease) grant(sent time.Duration) {
 // awaitRenewal sleeps until the renewal with the number n is due.
 func (l *toyLease) awaitRenewal(ctx context.Context, n int) error {
 	c, every := l.c, l.c.env.Settings.RenewEvery
+	if now := c.env.Runtime.Now(); c.ticks {
+		l.due = max(now, cmp.Or(l.due, now)+c.env.Settings.TTL/10)
+		every = l.due - now
+	}
 	if c.retries && n%3 > 0 {
 		every /= 10
 	}

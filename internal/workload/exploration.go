@@ -32,6 +32,8 @@ type Exploration struct {
 	// Strict is set if every limitation and warning will be reported as a violation. The runs are not checked
 	// that way, and a workload must not leave out a probe because of it.
 	Strict bool
+	// Exhaustive is set if a baseline may accept violations, so that the exploration can pass despite them.
+	Exhaustive bool
 	// Budget is how long the whole exploration may take. The workload first runs its usual probes.
 	// If time is left, it may plan further ones, such as longer scripts. If Budget is 0, only the
 	// usual probes run.

@@ -57,17 +57,18 @@ type planner struct {
 	// at them already. A key is the name of an operation, such as "SET", or a text such as "retry of
 	// SET in acquire".
 	covered map[string]bool
-	// The field "survived" has the survivals for which planSurvivors has planned follow-ups.
-	survived map[survival]bool
+	// cutAfter and releasedAfter have the survivals for which planSurvivors has planned each of its follow-ups.
+	cutAfter, releasedAfter map[survival]bool
 }
 
 func newPlanner(e *workload.Exploration) *planner {
 	return &planner{
-		Exploration: e,
-		scriptOf:    map[string]string{},
-		continued:   map[outcome]bool{},
-		covered:     map[string]bool{},
-		survived:    map[survival]bool{},
+		Exploration:   e,
+		scriptOf:      map[string]string{},
+		continued:     map[outcome]bool{},
+		covered:       map[string]bool{},
+		cutAfter:      map[survival]bool{},
+		releasedAfter: map[survival]bool{},
 	}
 }
 

@@ -152,7 +152,7 @@ func (e *planner) wrongFencing() string {
 //
 // testLeaseKind must be called after the selected probes have run. A complete plan includes these two
 // probes. If the user's selection leaves the probe out, testLeaseKind runs it anyway, unless the
-// exploration cannot pass any more.
+// exploration cannot pass any more. With a baseline it can pass despite a violation.
 func (e *planner) testLeaseKind(ctx context.Context) error {
 	kind := e.contract().Lease
 	if timerless[kind] == "" {
@@ -168,7 +168,7 @@ func (e *planner) testLeaseKind(ctx context.Context) error {
 			return nil
 		}
 		violates := func(x workload.Planned) bool { return x.Selected() && x.Is(executor.ProbeViolation) }
-		if slices.ContainsFunc(e.Plan(), violates) {
+		if !e.Exhaustive && slices.ContainsFunc(e.Plan(), violates) {
 			e.NoteNotTested("the declared kind of lease", "a selected probe has failed; select "+probe.Name()+" too")
 			return nil
 		}
@@ -182,8 +182,11 @@ func (e *planner) testLeaseKind(ctx context.Context) error {
 		}
 	}
 	switch r := x.Result(); {
+	case r == nil && kind == history.Connection && e.Unsupported[probe.FaultName()] != "":
+		// No run could do better. For example, a client in this process cannot be paused.
+		e.NoteNotTested("the declared kind of lease", "the holder cannot be paused")
 	case r == nil:
-		e.NoteNotTested("the declared kind of lease", "the probe "+probe.Name()+" did not run")
+		e.Incomplete = cmp.Or(e.Incomplete, "the declared kind of lease was not tested, because the probe "+probe.Name()+" did not run")
 	case kind == history.Permanent:
 		// The checker reports a takeover.
 		e.Profile.Outlasted = scenario.Duration(takenAfterCrash(r))

@@ -191,7 +191,7 @@ type survival struct {
 //     example, an acquire of c0 fails but leaves its record. A reentrant lock takes the retry for a
 //     reentry, and is still held after the release.
 //
-// Of several parents with the same survival, only the first gets these follow-ups.
+// Of several parents with the same survival, only the first that qualifies gets each follow-up.
 func (e *planner) planSurvivors() {
 	parents := e.Where(func(x workload.Planned) bool { return withstood(x) && maySurvive(x.Probe()) })
 	// Put the probes with a retry first, because they get both follow-ups.
@@ -200,7 +200,7 @@ func (e *planner) planSurvivors() {
 		p := x.Probe()
 		left := x.Result().Outcome.Situation
 		s := survival{p.FindStep().Name, p.Fault, p.Reaction == script.Brief}
-		if left == nil || e.survived[s] {
+		if left == nil {
 			continue
 		}
 		kept := left.Victim.State == script.LeaseHolding
@@ -208,17 +208,24 @@ func (e *planner) planSurvivors() {
 		if !kept && !expired {
 			continue
 		}
-		e.survived[s] = true
 		cut, released := p, p
 		cut.Second = script.CutOff
 		released.Then = script.A.String() + "." + script.VerbRelease
-		if e.Profile.Renewed && e.selectsFollowUp(cut) {
-			e.Add(cut)
+		if e.Profile.Renewed {
+			e.addFirst(e.cutAfter, s, cut)
 		}
-		if retries(x) && p.FindStep().Call == script.Acquiring && e.selectsFollowUp(released) {
-			e.Add(released)
+		if retries(x) && p.FindStep().Call == script.Acquiring {
+			e.addFirst(e.releasedAfter, s, released)
 		}
 	}
+}
+
+// addFirst plans the follow-up p, unless the set "done" has its parent's survival s. It adds s to that set.
+func (e *planner) addFirst(done map[survival]bool, s survival, p script.Probe) {
+	if !done[s] && e.selectsFollowUp(p) {
+		e.Add(p)
+	}
+	done[s] = true
 }
 
 // maySurvive reports whether p is the sort of probe that planSurvivors follows up. Such a probe has

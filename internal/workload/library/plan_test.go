@@ -153,6 +153,49 @@ func TestProbeThatPassedByChanceHasNoFollowUps(t *testing.T) {
 	}
 }
 
+// The probe with the retry may pass only when it is run again, after the first follow-ups were planned.
+func TestLateRetryIsFollowedByARelease(t *testing.T) {
+	e := testPlanner()
+	p := script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire, Index: 1}, Fault: fault.Fault{Effect: fault.LoseReply}}
+	for _, p.Reaction = range []script.Reaction{script.Stays, script.Retries} {
+		played(e, p, executor.ProbeOK).Result().Outcome.Situation = &script.Situation{Victim: script.Lease{State: script.LeaseHolding}}
+		e.planSurvivors()
+	}
+	if p.Then = "A.release"; e.Find(p.Name()) == nil {
+		t.Errorf("%s is not planned", p.Name())
+	}
+}
+
+func TestDeclarationWhoseProbeDidNotRunIsIncomplete(t *testing.T) {
+	e := testPlanner()
+	e.Subject.Contract.Lease = history.Permanent
+	e.Add(script.Probe{Script: script.Crashed})
+	if err := e.testLeaseKind(t.Context()); err != nil || e.Incomplete == "" {
+		t.Errorf("incomplete is %q; the error is %v", e.Incomplete, err)
+	}
+}
+
+func TestRenewalBeforeTheCutIsNoticed(t *testing.T) {
+	const recovered, rest = 100, 10
+	answered := func(at time.Duration) wire.Request {
+		return wire.Request{Sent: at, Delivered: at + 1, Answered: at + 2}
+	}
+	for name, c := range map[string]struct {
+		requests []wire.Request
+		want     bool
+	}{
+		"before the recovery":  {[]wire.Request{answered(10), answered(98)}, false},
+		"rest of the recovery": {[]wire.Request{answered(105), answered(115)}, false},
+		"stopped by the cut":   {[]wire.Request{{Sent: 200}}, false},
+		"renewal":              {[]wire.Request{answered(105), answered(118)}, true},
+		"unanswered renewal":   {[]wire.Request{{Sent: 200, Delivered: 201}}, true},
+	} {
+		if got := resumes(c.requests, recovered, rest); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
 func TestSameFileCalls(t *testing.T) {
 	const acquire = "flock stat open create unlink"
 	for other, want := range map[string]bool{

@@ -40,6 +40,7 @@ func (p *player) react() {
 		p.cancel(timing.EarlyCancel(p.Lease))
 	case script.Brief:
 		p.sleep(timing.BriefFault(p.Lease))
+		p.aimCutOff()
 		p.heal()
 		p.goOn()
 	case script.Long:
@@ -106,6 +107,11 @@ func (p *player) contend() {
 // goOn is like contend, for a fault that has ended or that does not hold the victim up. It first
 // lets the victim's call go on.
 func (p *player) goOn() {
+	// The cut must come before the next renewal, so there is no time for anything else.
+	if p.probe.Second == script.CutOff {
+		p.contend()
+		return
+	}
 	p.settle()
 	if held := where(p.of[contender], holding); len(held) > 0 {
 		// Test that the victim's call has not freed the lock that the contender holds.
@@ -251,16 +257,36 @@ func (p *player) retry() {
 	}
 }
 
-// cutOff begins the probe's second fault if that is script.CutOff, which halts the player. It first
-// waits until the victim has got over the first fault, because a library may miscalculate its lease
-// only when it repeats the request that the fault has hit.
+// aimCutOff arms the probe's second fault at the victim's next renewal, if that fault is
+// script.CutOff and the first fault is still delaying a renewal. The next renewal may be overdue by
+// now. The victim then sends it as soon as the delay ends, and cutOff would come too late.
+func (p *player) aimCutOff() {
+	delaysRenewal := p.first.AtRequest() && p.probe.FindStep().Holds()
+	if p.probe.Second == script.CutOff && delaysRenewal && !p.halted() {
+		p.second.Trigger = fault.Trigger{Op: p.first.Op, Moment: fault.Sent, Nth: 1}
+		p.arm(&p.second)
+	}
+}
+
+// cutOff begins the probe's second fault if that is script.CutOff and aimCutOff has not armed it. The
+// fault halts the player.
+//
+// cutOff first waits until the victim has got over the first fault and rests, because a library may
+// miscalculate its lease only when it repeats the request that the fault has hit. It is not known
+// how many requests that takes, so the cut cannot be aimed at one.
 func (p *player) cutOff() {
-	if p.probe.Second != script.CutOff {
+	if p.probe.Second != script.CutOff || p.second.armed() {
 		return
 	}
-	p.repeat(p.countdown(timing.Outcome(p.Lease)), p.rests, func() { p.sleep(timing.Rest(p.Lease)) })
-	if !p.halted() {
-		p.arm(&p.second)
+	rests := func() bool { return p.untilRest() <= 0 }
+	p.repeat(p.countdown(timing.Outcome(p.Lease)), rests, func() { p.sleep(p.untilRest()) })
+	if p.halted() {
+		return
+	}
+	p.arm(&p.second)
+	// If the host has stalled, a renewal may have come first and repaired the lease.
+	if at, ok := p.recoveredAt(); ok && resumes(p.requests(victim, p.began), at, timing.Rest(p.Lease)) {
+		p.skip("the holder renewed its lease before it could be cut off")
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
@@ -241,13 +242,47 @@ func (p *player) callsSettled() bool {
 // heldBack reports whether a fault has hit the request, and no reply has come yet.
 func heldBack(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.Answered == 0 }
 
-// rests reports whether the victim has no call in progress, and is between two renewals.
-func (p *player) rests() bool {
+// recoveredAt returns when the victim got over the first fault, or false if it has not yet. That is
+// when its acquire was granted or, if the fault has hit a renewal, when a later request was answered.
+// If the fault has hit neither, it is when the fault ended, or began if it still lasts.
+func (p *player) recoveredAt() (time.Duration, bool) {
+	fired := time.Duration(p.first.firedAt.Load())
+	if at := status(p.holders[script.A]).Granted; at > fired {
+		return at, true
+	}
+	if !p.first.AtRequest() || !p.probe.FindStep().Holds() {
+		return max(fired, p.first.healedAt), true
+	}
+	for _, q := range p.requests(victim, fired) {
+		if q.Fault == "" && q.Answered > 0 {
+			return q.Answered, true
+		}
+	}
+	return 0, false
+}
+
+// untilRest returns how much longer the victim must at least stay quiet to count as resting: it has
+// got over the first fault, has no call in progress, and is between two renewals.
+func (p *player) untilRest() time.Duration {
 	var last wire.Request
 	if sent := p.requests(victim, p.began); len(sent) > 0 {
 		last = sent[len(sent)-1]
 	}
-	// A reply that the fault has delayed reaches the victim only after the fault has ended.
-	quiet := p.Now()-max(last.Sent, last.Answered, p.fault.healedAt) >= timing.Rest(p.Lease)
-	return quiet && !heldBack(last) && !some(busy, p.of[victim])
+	at, ok := p.recoveredAt()
+	if !ok || heldBack(last) || some(busy, p.of[victim]) {
+		return timing.Rest(p.Lease)
+	}
+	return max(at, last.Sent, last.Answered) + timing.Rest(p.Lease) - p.Now()
+}
+
+// resumes reports whether a client, after the time "from", was quiet for longer than rest, and then
+// sent a request that reached the server. It is given the client's requests in order.
+func resumes(requests []wire.Request, from, rest time.Duration) bool {
+	for _, q := range requests {
+		if q.Sent > from+rest && q.Delivered > 0 && q.Fault == "" {
+			return true
+		}
+		from = max(from, q.Sent, q.Answered)
+	}
+	return false
 }
