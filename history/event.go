@@ -61,6 +61,10 @@ type Event struct {
 	// waiting acquire sends many requests, and its lease starts no earlier than the last request.
 	// The default is the time of the invoke, or At for an operation that has no invoke.
 	NotBefore int64 `json:"not_before,omitzero"`
+	// LeaseFrom, on the ok of an acquire, is when the client sent the first request that may have taken
+	// the lease, if that is known. It is weaker than NotBefore: it bounds the age of the lease, but
+	// does not order the grant among other calls.
+	LeaseFrom int64 `json:"lease_from,omitzero"`
 	// NotAfter is the latest time at which a call with an unknown outcome can have taken effect.
 	// By default there is no such bound (but see docs/reference/evidence.md).
 	NotAfter int64 `json:"not_after,omitzero"`
@@ -178,6 +182,7 @@ func (e *Event) Validate() error {
 		inRange("delay", e.Delay, 0, Forever),
 		inRange("value", e.Value, -maxTime, maxTime),
 		inRange("not_before", e.NotBefore, 0, e.At),
+		inRange("lease_from", e.LeaseFrom, 0, e.At),
 		inRange("not_after", e.NotAfter, 0, maxTime),
 		inRange("requests", e.Requests, 0, math.MaxInt32),
 		inRange("length of the lock name", len(e.Lock), 0, maxLockLen),
@@ -213,6 +218,7 @@ func (e *Event) misplacedField() string {
 	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)
+	check("lease_from", e.LeaseFrom != 0, e.is(okOnly, OpAcquire))
 	check("not_after", e.NotAfter != 0, e.is(infoOnly, OpAcquire, OpRenew, OpRelease) && !e.NotApplied)
 	check("requests", e.Requests != 0, e.is(anyResult, calls...))
 	check("fault", e.Fault != nil, e.Op == OpFault)

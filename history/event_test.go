@@ -73,6 +73,7 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Delay=1":                     "work",
 		"NotBefore=1":                 "acquire ok,renew ok,ask,lost",
 		"NotAfter=1":                  "acquire info,renew info,release info",
+		"LeaseFrom=1":                 "acquire ok",
 		"Fenced":                      "read,write",
 		"Value=1":                     "read,write,load,store",
 		"TTL=1":                       "ask,request,claim,acquire fail",

@@ -70,9 +70,9 @@ type Params struct {
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
 	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe. A
-	// random run measures nothing, and uses only Profile.Deadline, OtherLacksDeadline and LossSignal.
+	// random run measures nothing, and uses only Deadline, OtherLacksDeadline, LossSignal and Session.
 	Profile *Profile `json:"profile,omitzero"`
-	// RequestTimeout is the timeout for one request that the clients were given.
+	// RequestTimeout is the timeout for one request that the clients were given. The default is TTL/6.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every limitation a violation; see Contract.
 	Strict bool `json:"strict,omitzero"`
@@ -88,6 +88,9 @@ type Network struct {
 	// Denials lists the intervals in which the store may have refused a client's requests with a
 	// non-retryable error. The client may then have been unable to undo a write.
 	Denials []Interval `json:"denials,omitzero"`
+	// Hits lists the requests that a fault hit by chance, each from when it was sent until its reply.
+	// In a random run, such a fault excuses nothing unless it hit a request or a renewal failed.
+	Hits []Interval `json:"hits,omitzero"`
 	// Reconnect is how much longer a request takes that has to open a connection.
 	Reconnect time.Duration `json:"reconnect,omitzero"`
 }
@@ -145,11 +148,14 @@ func (p *Params) Validate() error {
 		}
 		err = cmp.Or(err, inRange("ttl", p.TTL, 0, maxProfileTime), inRange("request_timeout", p.RequestTimeout, 0, maxProfileTime))
 	}
+	for _, ttl := range p.TTLs {
+		err = cmp.Or(err, inRange("ttls", ttl, 1, Forever))
+	}
 	lastClient := cmp.Or(p.Clients, maxClients) - 1
 	for _, i := range p.Paused {
 		err = cmp.Or(err, inRange("paused client", i.Client, 0, lastClient))
 	}
-	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials) {
+	for _, i := range slices.Concat(p.Paused, p.Disturbed, p.Outages, p.Denials, p.Hits) {
 		err = cmp.Or(err, inRange("client", i.Client, AllClients, lastClient), checkOrder("interval", i.From, i.To))
 	}
 	for _, s := range p.Stalls {

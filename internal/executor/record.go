@@ -65,9 +65,7 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		facts.StoreOps = int64(len(r.Requests))
 		d.completeProbe(r, locks, stuck)
 	} else {
-		r.Params.Profile = d.calls.Profile()
-		r.Params.RequestTimeout = d.scenario.RequestTimeout.D()
-		r.Params.Strict = d.scenario.Strict
+		d.completeRandomRun(r, locks)
 	}
 	// List the intervals in which a client may have been cut off from the store, so that the
 	// checker excuses slow calls in those intervals.

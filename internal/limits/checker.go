@@ -83,6 +83,15 @@ func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 // the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
+// DefaultRequestTimeout is the timeout of one request unless a run sets another. It lets a renewal
+// time out and be repeated before the next one is due.
+func DefaultRequestTimeout(ttl time.Duration) time.Duration { return ttl / 6 }
+
+// ReplyAfterFault is how long after the end of a fault a client gets a reply that the fault has held
+// up. TCP doubles its wait before each retransmission, which may take as long again as the fault
+// lasted. The client may also need two retries: one that finds its connection broken, and one more.
+func ReplyAfterFault(length, retry time.Duration) time.Duration { return length + 2*retry }
+
 // TakeoverWindow is how long after the end of a holder's fault a takeover can still be blamed on
 // that fault. The argument is [Timing.Expiry].
 //

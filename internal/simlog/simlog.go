@@ -49,3 +49,15 @@ func replyText(record lock.Record, keys []string, err error) string {
 	}
 	return wire.StoreReply(string(record.Revision), record.Value)
 }
+
+// OutlineTo is like [To], but the text of a request is only its key, and replies have no text.
+func OutlineTo(log *wire.Log) sim.RequestLog { return outline{adapter{log}} }
+
+// outline implements sim.RequestLog.
+type outline struct{ adapter }
+
+func (o outline) Sent(client int, method, key string, _ lock.Revision, _ []byte) int {
+	return int(o.log.Sent(wire.Request{Client: client, Op: method, Text: key}))
+}
+
+func (outline) Replied(int, lock.Record, []string, error) {}

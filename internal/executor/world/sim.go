@@ -20,7 +20,7 @@ import (
 type Sim struct {
 	*sim.World
 	config Config
-	// log is the log of requests. It is nil if config.Log is LogNothing.
+	// log is the log of requests.
 	log *wire.Log
 	// The field "fail" cancels the context that Run passes to its parameter main(). It is nil until
 	// Run is called.
@@ -53,8 +53,10 @@ func NewSim(c Config, stuckAfter time.Duration) (_ *Sim, err error) {
 	}
 	w.OnTamper(func(x sim.Tamper) { w.facts.Tampered = append(w.facts.Tampered, x) })
 	w.OnWrite(func(x sim.Write) { w.facts.Writes = append(w.facts.Writes, x) })
-	if c.Log != LogNothing {
-		w.log = wire.NewLog(w.Now, c.OnRequest)
+	w.log = wire.NewLog(w.Now, c.OnRequest)
+	if c.Log == LogOutline {
+		w.LogRequests(simlog.OutlineTo(w.log))
+	} else {
 		w.LogRequests(simlog.To(w.log))
 	}
 	return w, nil

@@ -92,9 +92,8 @@ const (
 	// LogTraffic logs the requests that the Store sends over the network. If the backend has no
 	// network, LogTraffic is the same as LogCalls.
 	LogTraffic
-	// LogNothing turns the log off in the simulator, which saves time. In the live world it is the
-	// same as LogCalls.
-	LogNothing
+	// LogOutline is like LogCalls, but the simulator leaves out values and replies, which saves time.
+	LogOutline
 )
 
 // A Client is the code that runs on a Machine and uses the lock.

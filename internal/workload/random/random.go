@@ -108,7 +108,7 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	for i := range s.Locks {
 		p.locks = append(p.locks, "lock-"+strconv.Itoa(i))
 	}
-	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogNothing, Play: p.play}
+	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: p.play}
 	if rn.LogRequests {
 		spec.Log = world.LogCalls
 	}
@@ -130,6 +130,9 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		ctx = context.WithoutCancel(ctx)
 	}
 	r := p.result
+	if !rn.LogRequests && scenario.Simulated(s.Backend) {
+		r.Requests = nil // an outline is of no use to a report
+	}
 	check(ctx, featured, r)
 	p.explain(r)
 	r.Counters.Wall = time.Since(began)
