@@ -65,6 +65,9 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		// admits that holders may overlap.
 		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
 			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
+		if err == nil {
+			excuseLostWrite(&property, t)
+		}
 		v.Properties = append(v.Properties, property)
 	}
 	// Then apply the default invariants, and derive the overall verdict.

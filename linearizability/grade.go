@@ -13,12 +13,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
+	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -265,6 +267,20 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 		return strict
 	}
 	return tolerant
+}
+
+// excuseLostWrite turns a broken safety promise of a random run into a limitation, if the server had
+// lost a write before. A lost write then has the same grade whether it shows as two holders, as a
+// repeated token, or as a lost update. The promise Recovery is about lost writes, so it stays broken.
+func excuseLostWrite(p *verdict.Property, t *timeline.Timeline) {
+	broken := p.Verdict == verdict.Violation && !p.Informational && p.Class == verdict.Safety
+	before := func(f timeline.Fault) bool { return f.Effect == fault.LostWrite && int64(f.From) <= p.At }
+	if broken && p.Name != verdict.Recovery && !t.IsProbe() && !t.Strict && slices.ContainsFunc(t.Faults, before) {
+		*p = verdict.Property{
+			Name: p.Name, Class: p.Class, Verdict: verdict.OK, Evidence: p.Evidence, Lacks: safety.LacksDefense,
+			Detail: p.Detail + "; " + grounds(verdict.Symptom{Lacks: safety.LacksDefense}, t.Contract),
+		}
+	}
 }
 
 // tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s

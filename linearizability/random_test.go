@@ -2,6 +2,7 @@ package linearizability
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,10 +68,24 @@ func TestRandomRunHonorsTheContract(t *testing.T) {
 		{"fixed; acquire c0 0-5000; skew! c0 10-; acquire c1 2-5001", overlaps},
 		{"fixed; crash c0 1; acquire c0 2-1200; acquire c1 2-1201", overlaps},
 		{"tied; acquire c0 0-5000; cut! c0 10-2000; acquire c1 2-5001", overlaps},
-		// The excuse does not cover a loss signal that is late, whether or not the lock declares the signal.
+		// A fault makes a lease older only if the fault may have held up the grant.
+		{"fixed; acquire c0 0-5000; cut! c0 4100-4101; acquire c1 2-5001", overlaps},
+		{"fixed; acquire c0 0-5000; cut! c0 4100-4900; acquire c1 2-5001", excused},
+		{"fixed; acquire c0 0-5000; cut! c0 4100-4101; cut! c0 4500-4900; acquire c1 2-5001", excused},
+		{"fixed; acquire c0 0-5000 LeaseFrom=4800000000; cut! c0 10-4700; acquire c1 2-5001", overlaps},
+		{"fixed; acquire c0 0-5000 LeaseFrom=4100000000; cut! c0 4100-4101; acquire c1 2-5001", excused},
+		{"fixed; acquire c0 0-5000 LeaseFrom=4800000000; pause! c0 10-4799; acquire c1 2-5001", excused},
+		// A server fault counts only once the lease has begun.
+		{"renewed deadline; acquire c0 0-5000; lost-write! c0 10-11; acquire c1 2-5001", overlaps},
+		{"renewed deadline; acquire c0 0-5000; lost-write! c0 4990-4991; acquire c1 2-5001", excused},
+		// A fault from before the acquire excuses an overlap only if the lock has a session.
+		{"renewed; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", overlaps + "?"},
+		{"renewed session; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", excused},
+		{"renewed strict; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", overlaps},
+		// The excuse does not cover a loss signal that is late, if the profile has such a signal.
 		{"renewed signal; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2000", excused},
 		{"renewed signal; End=2001; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000", excused + " loss-notice"},
-		{"renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001", excused + " loss-notice"},
+		{"renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001", excused},
 		{"renewed signal; acquire c0 0-1; pause! c0 10-3000; acquire c1 2-1000; lost c0 3500", excused},
 		// A permanent lease stays behind only if a fault has hit its holder.
 		{"permanent; LivenessTTLs=4 End=9000; acquire c0 0-1; crash c0 5; acquire c1 2-", "(progress)"},
@@ -103,6 +118,10 @@ func TestRandomRunReadsItsHeader(t *testing.T) {
 			func(p *history.Params) { p.Profile = nil }, overlaps},
 		{"an answer shows a deadline", "fixed; acquire c0 0-1; ask c0 2 TTL=900; acquire c1 2-2000",
 			func(p *history.Params) { p.Profile = nil }, overlaps},
+		{"a loss shows a signal", "renewed; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000; lost c0 2001",
+			func(p *history.Params) { p.Profile = nil }, excused + " loss-notice"},
+		{"a failed renewal shows no signal", "fixed; acquire c0 0-1; acquire c1 2-1000; renew c0 3000-3001 fail; lost c0 3001",
+			func(p *history.Params) { p.Profile = nil }, excused},
 		{"paused", "renewed; acquire c0 0-1; acquire c1 2-1000",
 			func(p *history.Params) { p.Paused = []history.Interval{{From: 10 * ms, To: 2000 * ms}} }, excused},
 	} {
@@ -133,6 +152,64 @@ func TestLatencyExcusesByItsAmount(t *testing.T) {
 		if got := outcome(Check(t.Context(), p, h)); got != c.want {
 			t.Errorf("%v until %d: got %q, want %q", c.latency, c.until, got, c.want)
 		}
+	}
+}
+
+func TestFaultExcusesByWhatItDid(t *testing.T) {
+	const ms = time.Millisecond
+	rare := fault.Fault{Effect: fault.LoseRequest, Trigger: fault.Trigger{Chance: 1}}
+	clock := func(off time.Duration) fault.Fault {
+		return fault.Fault{Effect: fault.StoreClock, Target: fault.Store, Amount: int64(off)}
+	}
+	for _, c := range []struct {
+		lease string
+		fault fault.Fault
+		hits  []history.Interval
+		want  string
+	}{
+		{"renewed", rare, nil, overlaps},
+		{"renewed", rare, []history.Interval{{From: 300 * ms, To: 400 * ms}}, excused},
+		{"renewed", rare, []history.Interval{{Client: 1, From: 300 * ms, To: 400 * ms}}, overlaps},
+		{"tied", rare, nil, overlaps},
+		{"tied", rare, []history.Interval{{From: 300 * ms, To: 400 * ms}}, excused},
+		{"renewed", fault.Fault{Effect: fault.Latency, Amount: int64(ms)}, nil, overlaps},
+		{"renewed deadline", clock(-ms), nil, overlaps},
+		{"renewed deadline", clock(900 * ms), nil, excused},
+	} {
+		p, h := randomHistory(c.lease + "; acquire c0 0-1; cut! c0 10-3000; acquire c1 2-1000")
+		p.Hits = c.hits
+		p.RequestTimeout = 0
+		for _, e := range h {
+			if e.Fault != nil {
+				*e.Fault = c.fault
+			}
+		}
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s, %v, hits %v: got %q, want %q", c.lease, c.fault, c.hits, got, c.want)
+		}
+	}
+}
+
+func TestLostWriteHasOneGrade(t *testing.T) {
+	const update = " Fenced Value="
+	const repeated = "Tokens; acquire c0 0-1 Token=1; write c0 2" + update + "1; release c0 3-4; acquire c1 7-8 Token=1; write c1 9" + update + "1"
+	for text, want := range map[string]string{
+		"fixed; " + repeated:                                 "protected-effect-fenced",
+		"fixed; " + repeated + "; lost-write! c0 5-6":        "(protected-effect-fenced)",
+		"fixed strict; " + repeated + "; lost-write! c0 5-6": "protected-effect-fenced",
+	} {
+		p, h := randomHistory(text)
+		if got := outcome(Check(t.Context(), p, h)); !slices.Contains(strings.Fields(got), want) {
+			t.Errorf("%s\n\tgot %q, want %q in it", text, got, want)
+		}
+	}
+}
+
+func TestEachTTLIsPositive(t *testing.T) {
+	p, h := randomHistory("fixed; acquire c0 0-1")
+	p.TTLs = []time.Duration{0}
+	if Validate(p, h) == nil {
+		t.Error("a ttl of 0 is accepted, and would excuse every overlap")
 	}
 }
 

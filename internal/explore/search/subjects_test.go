@@ -150,9 +150,11 @@ func TestLostWriteIsBlamedOnStore(t *testing.T) {
 	if os.Getenv(fixture.LongVariable) == "" {
 		first += 40
 	}
-	s := campaign(t, Campaign{Subject: reference.Subject(), Base: light(fixture.Default(t, reference.Name, "lost-write")), First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
-	if p := property(t, s, verdict.MutualExclusion); p.Verdict != verdict.Violation && p.Lacks == "" {
-		t.Fatalf("mutual exclusion is %s without a limitation: a store that loses writes breaks any lock", p.Verdict)
+	base := light(fixture.Default(t, reference.Name, "lost-write"))
+	base.Strict = true // what a lost write causes is otherwise a limitation
+	s := campaign(t, Campaign{Subject: reference.Subject(), Base: base, First: first, Seeds: max(20, fixture.Count(60, 10)), Workers: 2})
+	if s.Verdict != verdict.Violation || len(s.Failures) == 0 {
+		t.Fatalf("the verdict is %s: a store that loses writes breaks any lock", s.Verdict)
 	}
 	for _, f := range s.Failures {
 		if !f.Verdict.StoreContractBroken || !f.Params.StoreContractBroken {

@@ -417,9 +417,9 @@ func OrForever(d time.Duration) time.Duration {
 	return d
 }
 
-// MayEndAnyLease reports whether f makes the server drop leases early, whichever lock they belong to.
+// mayEndAnyLease reports whether f makes the server drop leases early, whichever lock they belong to.
 // A fault that changes one record is not among these, because an OpTamper says which lock it hit.
-func MayEndAnyLease(f fault.Fault) bool {
+func mayEndAnyLease(f fault.Fault) bool {
 	return f.Effect == fault.LostWrite || f.Effect == fault.StoreClock
 }
 
@@ -427,7 +427,7 @@ func MayEndAnyLease(f fault.Fault) bool {
 // with every lock. Like tampering, such a fault can change a record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
-		if e := &x.Events[i]; e.Op == history.OpFault && MayEndAnyLease(*e.Fault) {
+		if e := &x.Events[i]; e.Op == history.OpFault && mayEndAnyLease(*e.Fault) {
 			for _, l := range x.Locks {
 				l.Tampered = slices.Insert(l.Tampered, l.Epoch(e.Time()), e.Time())
 			}

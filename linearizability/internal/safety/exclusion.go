@@ -63,6 +63,11 @@ func MutualExclusion(p *timeline.Pass) {
 		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
 			p.Symptoms = append(p.Symptoms, describeOverlap(p, unexcused))
 			count += max(1, excess)
+		} else if doubtful := needsSession(p, holds); doubtful != nil {
+			s := describeOverlap(p, doubtful)
+			s.Undecided = true
+			s.Detail += "; that has an excuse only if the lock's leases end with an older session, which the history does not show"
+			p.Symptoms = append(p.Symptoms, s)
 		} else {
 			p.Symptoms = append(p.Symptoms, limitation(p, overlap))
 		}
@@ -70,6 +75,16 @@ func MutualExclusion(p *timeline.Pass) {
 	for i := range p.Symptoms {
 		p.Symptoms[i].Count = count
 	}
+}
+
+// needsSession returns holds whose overlap has an excuse only because the lock is guessed to have a
+// session, or nil. It returns nil if the excuse would not change the verdict.
+func needsSession(p *timeline.Pass, holds []*index.Hold) []*index.Hold {
+	without := p.WithoutGuessedSession()
+	if without == nil || p.Promises.FencedOnly || p.Strict {
+		return nil
+	}
+	return conflict(p, ExcusingModel(p), holds, ExcusedEnd(without))
 }
 
 // conflict returns some of the holds that together contradict the model m, or nil if the holds are
@@ -270,6 +285,9 @@ func overlapFollowsFault(p *timeline.Pass, h *index.Hold) bool {
 	})
 }
 
+// LacksDefense is the Symptom.Lacks of a limitation that a server fault has caused.
+const LacksDefense = "a defense against a server that breaks its contract"
+
 // lacksCancellation is a value of Symptom.Lacks, which names what a subject would need to avoid a
 // limitation. It is used when a fault delayed work that a replica had already begun.
 const lacksCancellation = "a way to cancel work that has already begun"
@@ -355,7 +373,7 @@ func limitation(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	stale := slices.MinFunc(overlap, func(a, b *index.Hold) int { return cmp.Compare(excuse(p, a), excuse(p, b)) })
 	switch {
 	case slices.ContainsFunc(overlap, hitByServer):
-		s.Lacks = "a defense against a server that breaks its contract"
+		s.Lacks = LacksDefense
 		why = index.ExemptTampered
 	case p.Contract.SharedByThreads && conflict(p, ExcusingModel(p), overlap, timeline.OwnEnd) == nil:
 		// Letting threads share the lock is enough to explain the overlap.

@@ -68,14 +68,16 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	if len(p.requests) > 0 {
 		start = max(before(host.Stalls, start, limits.OldestGrantRequest(p.Lease)), lastRequest(start))
 	}
-	for _, f := range p.Faults {
+	// Go backward, because one fault may hold up the acquire until the next one begins.
+	for _, f := range slices.Backward(p.faultsAsFelt(h.Client, 0)) {
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
 		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
 		// A wrong clock holds up no reply. Nor does a fault that ended long before the grant: a lease
 		// that was taken during that fault would have expired since.
 		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-p.Period), h.Acquire.To)
-		holdsUp := recent && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
+		ofClock := f.Impact() == faulttable.Skews || f.Effect == fault.StoreClock
+		holdsUp := recent && !ofClock && f.Impact() != faulttable.Kills && !p.recoveredBy(h, f, start)
 		if f.Hits(h.Client) && holdsUp && !ofEarlierCall {
 			// The server may have granted the lease just as the fault began, and the fault may then have
 			// held up the reply. So the lease may be as old as the fault.
@@ -87,7 +89,30 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 			start = min(start, lastRequest(f.To-limits.FaultEndSlack(p.RequestTimeout)))
 		}
 	}
-	return max(h.Acquire.From, before(host.recorded, start, limits.LeaseStartSlack(p.Lease)))
+	slack := limits.LeaseStartSlack(p.Lease)
+	// A random run records which request took the lease. The client may have computed the end of the
+	// lease a little earlier, and may then have been paused before it sent that request.
+	stopped := Union(slices.Concat(p.Stalls, p.Pauses(h.Client)))
+	return max(h.Acquire.From, before(host.recorded, start, slack), before(stopped, leaseFrom(h), slack))
+}
+
+// leaseFrom returns the recorded history.Event.LeaseFrom of h, or 0.
+func leaseFrom(h *index.Hold) time.Duration {
+	if k := h.Grant.Acquire; k != nil && k.Result != nil {
+		return time.Duration(k.Result.LeaseFrom)
+	}
+	return 0
+}
+
+// recoveredBy reports whether a reply that f held up during the acquire of h would have arrived
+// before the given time. It is a guess for a history that says nothing about requests. For example,
+// c0 waits for the lock, is cut off for 1ms, and is granted the lock 9s later. That lease is new.
+func (p *Pass) recoveredBy(h *index.Hold, f Fault, at time.Duration) bool {
+	if len(p.requests) > 0 || leaseFrom(h) > 0 || f.To >= at {
+		return false
+	}
+	retry := p.RequestTimeout + max(p.PollEvery, p.Profile.PollEvery.D())
+	return p.Running(f.To, at) > limits.ReplyAfterFault(f.To-f.From, retry)
 }
 
 // stallsOfReply returns a pass without the recorded stalls that cannot have held up the reply which
@@ -171,7 +196,7 @@ func (p *Pass) missedRenewal(h *index.Hold) time.Duration {
 func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	first := index.Never
 	start := p.LeaseStart(h)
-	for _, f := range p.Faults {
+	for _, f := range p.faultsAsFelt(h.Client, 0) {
 		switch {
 		case !f.Hits(h.Client) || !f.Overlaps(start, h.Known): // f does not affect h
 		case f.Impact() == faulttable.Cuts, f.Impact() == faulttable.Outage:
@@ -187,16 +212,51 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 // a bug in the lock, or Never. That is when the server broke its own guarantees, for example by
 // losing a write, or when the lock's record was changed from outside. The time may be after the end
 // of h. The hold must not be that of a replica, which has no grant.
-func (t *Timeline) ServerFault(h *index.Hold) time.Duration {
-	first := h.Grant.Tampered
-	// Also count such a fault if it was active during the acquire, because it may have destroyed the
-	// lease before the client learned of the grant. The result may then be before the start of h.
-	for _, f := range t.Faults {
-		if index.MayEndAnyLease(f.Fault) && f.Overlaps(h.Acquire.From, h.Acquire.To) {
-			first = min(first, f.From)
+func (p *Pass) ServerFault(h *index.Hold) time.Duration {
+	g := h.Grant
+	if len(g.Lock.Tampered) == 0 {
+		return index.Never
+	}
+	// What happened before the lease began, or before its last renewal, cannot have ended it. But the
+	// lease may have begun, and have been destroyed, before the client learned of the grant. The result
+	// is then before the start of h.
+	start := p.LeaseStart(h)
+	if p.TTL == 0 { // the margins of that estimate are parts of the ttl
+		start = g.Extended
+	}
+	first := index.Never
+	if i, _ := slices.BinarySearch(g.Lock.Edited, max(start, g.Extended)); i < len(g.Lock.Edited) {
+		first = g.Lock.Edited[i]
+	}
+	shift := time.Duration(0) // the sum of the errors of the server's clock so far
+	for _, f := range p.Faults {
+		switch {
+		case f.To < start:
+		case f.Effect == fault.LostWrite:
+			first = min(first, max(f.From, start))
+		case f.Effect == fault.StoreClock:
+			shift = min(shift+time.Duration(f.Amount).Abs(), history.Forever)
+			first = min(first, max(f.From, start, p.shortenedExpiry(h, shift)))
 		}
 	}
 	return first
+}
+
+// shortenedExpiry returns the earliest time at which the lease of h may have expired if the server's
+// clock was wrong by the given amount, or Never. A wrong clock takes no more than that off a lease.
+func (p *Pass) shortenedExpiry(h *index.Hold, shift time.Duration) time.Duration {
+	timing := p.timingOf(h.Client)
+	switch {
+	case p.Profile.Renewed && shift < timing.Brief:
+		// Like a brief fault, the error leaves a holder time to renew, unless something else prevents that.
+		if expiry := p.missedRenewal(h); expiry != index.Never {
+			return expiry - shift
+		}
+		return index.Never
+	case p.Profile.Renewed && p.Profile.Session: // the session may have been about to be renewed
+		return 0
+	}
+	return p.LeaseStart(h) + timing.ShortestLease - shift
 }
 
 // MayPrecede reports whether the server may have granted the hold "later" before h, although

@@ -202,6 +202,43 @@ func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
+// faultsAsFelt is like t.Faults, but replaces each fault that picks requests by chance with the times
+// at which it hit the client. For example, a fault that loses one request in a thousand does nothing
+// to most leases, however long it is active. Each hit is taken to last for the given time longer, but
+// not beyond the fault.
+func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) {
+	for _, f := range t.Faults {
+		if t.IsProbe() || f.Chance == 0 || f.Chance == faulttable.Certain || !f.Hits(client) {
+			all = append(all, f)
+			continue
+		}
+		var felt []index.Span
+		for _, hit := range t.hits[client] {
+			if hit.Overlaps(f.From, f.To) {
+				felt = append(felt, index.Span{From: max(hit.From, f.From), To: min(hit.To+longer, f.To)})
+			}
+		}
+		for _, s := range Union(felt) {
+			all = append(all, Fault{s, f.Fault, f.Began, f.Ended})
+		}
+	}
+	return all
+}
+
+// readHits sets t.hits. A renewal with an unknown outcome counts as a hit, because a history that a user
+// has recorded may show nothing else.
+func (t *Timeline) readHits() {
+	t.hits = map[int][]index.Span{}
+	for _, i := range t.Params.Hits {
+		t.hits[i.Client] = append(t.hits[i.Client], index.Span{From: i.From, To: i.To})
+	}
+	for _, k := range t.Index.Calls {
+		if k.Op == history.OpRenew && k.Phase() == history.Info {
+			t.hits[k.Client] = append(t.hits[k.Client], k.Span)
+		}
+	}
+}
+
 // An interruption is a time in which a client could not renew its lease, and that lasted long
 // enough to cost the client the lease.
 type interruption struct {
@@ -222,7 +259,8 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	// faults that take the server down. Each of them is an interruption by itself, and may cost the
 	// lease from its first instant.
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
-	for _, f := range p.Faults {
+	// A hit may cost the client more than the one request, because the client may be slow to try again.
+	for _, f := range p.faultsAsFelt(client, p.TTL) {
 		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)
 		} else if f.Impact() == faulttable.Outage {

@@ -60,9 +60,13 @@ type Timeline struct {
 	// (OpExit).
 	Faults []Fault
 
+	// sessionGuessed means that Profile.Session is set only because nothing rules a session out.
+	sessionGuessed bool
 	// requests has, for each client, the events that record its requests to the server. It is empty
 	// for a random run, which does not record them.
 	requests map[int][]*history.Event
+	// hits has, for each client, the times in which a fault by chance may have hit one of its requests.
+	hits map[int][]index.Span
 	// serverStalls are the times in which the server answered nobody, although no fault was active.
 	serverStalls []index.Span
 }
@@ -72,8 +76,10 @@ type Timeline struct {
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
 	t.End = x.End
+	t.RequestTimeout = cmp.Or(p.RequestTimeout, limits.DefaultRequestTimeout(p.TTL))
 	if !t.IsProbe() {
 		t.Profile = observedProfile(&p, x.Events)
+		t.sessionGuessed = t.Profile.Session && (p.Profile == nil || !p.Profile.Session)
 	}
 	t.Timing = limits.NewTiming(*t.Profile, p.TTL)
 	for _, l := range x.Locks {
@@ -81,6 +87,7 @@ func New(x *index.Index, p history.Params) *Timeline {
 	}
 	t.readEvents()
 	t.addUnrecordedPauses()
+	t.readHits()
 	if t.HasReplicas() {
 		// Some rules visit every replica, and the header need not say how many there are.
 		for i := range x.Events {
@@ -97,17 +104,38 @@ func observedProfile(p *history.Params, h history.Events) *history.Profile {
 	// An answer of 1ns means that a lease is valid, but does not know for how long.
 	showsDeadline := func(e history.Event) bool { return e.Op == history.OpExpire || e.Op == history.OpAsk && e.TTL > 1 }
 	m := history.Profile{Deadline: slices.ContainsFunc(h, showsDeadline)}
-	if given := p.Profile; given != nil {
-		m = history.Profile{Deadline: given.Deadline, OtherLacksDeadline: given.OtherLacksDeadline, LossSignal: given.LossSignal}
-	}
 	// An expiry can excuse a holder that has no deadline. If the lock can signal a loss, that excuse
 	// must not last, even if the lock does not declare its signal.
-	m.LossSignal = m.LossSignal || !m.Deadline && p.TTL > 0 && limits.SignalsLoss(h)
+	m.LossSignal = !m.Deadline && p.TTL > 0 && limits.SignalsLoss(h)
+	if given := p.Profile; given != nil {
+		m = history.Profile{
+			Deadline:           given.Deadline,
+			OtherLacksDeadline: given.OtherLacksDeadline,
+			LossSignal:         given.LossSignal,
+			Session:            given.Session,
+		}
+	}
 	renews := slices.ContainsFunc(h, func(e history.Event) bool { return e.Background })
 	m.Renewed = renews || p.Contract.Lease == history.Renewed || p.Contract.Lease == history.Connection
 	// A lock that reports no renewals of its leases may be renewing a session instead.
-	m.Session = !renews
+	m.Session = m.Session || !renews
 	return &m
+}
+
+// WithoutGuessedSession returns a pass which assumes that the lock has no session, or nil if p does
+// not merely guess that it has one. As with Since, the result must not be used to report a symptom.
+func (p *Pass) WithoutGuessedSession() *Pass {
+	if !p.sessionGuessed {
+		return nil
+	}
+	profile := *p.Profile
+	profile.Session = false
+	t := *p.Timeline
+	t.Profile = &profile
+	t.sessionGuessed = false
+	other := *p
+	other.Timeline = &t
+	return &other
 }
 
 // readEvents collects the calls, the requests and the faults.
