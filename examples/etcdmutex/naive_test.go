@@ -15,7 +15,7 @@ import (
 func TestNaive(t *testing.T) {
 	spec := Spec()
 	spec.Promises = nil      // mutual exclusion and no more
-	spec.Contract.Lease = "" // a declared lease would make the overlap a limitation
+	spec.Contract.Lease = "" // and no lease whose expiry could excuse an overlap
 	locktest.Run(t, spec, locktest.OnServer("etcd", startEtcd(t)),
 		locktest.Faults("latency,partition-requests"), locktest.Plan(partitionInTurn()), locktest.Seeds(5),
 		locktest.Clients(2), locktest.Duration(turns*turn), locktest.Turns(turns*turn, 100*time.Millisecond))

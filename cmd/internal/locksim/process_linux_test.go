@@ -196,7 +196,7 @@ func TestConcurrentRunsShareFolder(t *testing.T) {
 	work := t.TempDir()
 	var all []*process
 	for range 6 {
-		p := prepare(t, "run", "--subject", "natslock", "--seed", "6")
+		p := prepare(t, "run", "--subject", "natslock", "--seed", "1")
 		p.cmd.Dir = work
 		all = append(all, p)
 	}
