@@ -459,6 +459,16 @@ func TestWarningHasAStoryBesideAViolation(t *testing.T) {
 	}
 }
 
+func TestErrorThatAccompaniesAFindingIsQuoted(t *testing.T) {
+	s := probeSummary()
+	f := &s.Findings[0]
+	f.Accompanying = []verdict.SymptomKind{verdict.ReplicaFails}
+	f.Run.Verdict.Symptoms = append(f.Run.Verdict.Symptoms, verdict.Symptom{Kind: verdict.ReplicaFails, Detail: "c1 failed: deadlock"})
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "c1 failed: deadlock") {
+		t.Error(text)
+	}
+}
+
 func TestRunWithoutProbesKnowsTheDeclaredLease(t *testing.T) {
 	s := probeSummary()
 	s.Probes = nil

@@ -121,6 +121,14 @@ func (e *entry) remarks() []string {
 	if len(e.Accompanying) > 0 {
 		all = append(all, "also broken: "+joinWords(e.Accompanying))
 	}
+	// The subject's own error is often what its users have reported, so quote the error even if it is
+	// only a side effect.
+	for _, s := range e.Run.Verdict.Symptoms {
+		isError := s.Kind == verdict.ReplicaFails || s.Kind == verdict.CallFails
+		if isError && slices.Contains(e.Accompanying, s.Kind) {
+			all = append(all, s.Detail)
+		}
+	}
 	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
 }
 
