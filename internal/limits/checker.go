@@ -83,7 +83,7 @@ func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 // the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// DefaultRequestTimeout is the timeout of one request unless a run sets another. It lets a renewal
+// DefaultRequestTimeout is the timeout of one request unless a history has another. It lets a renewal
 // time out and be repeated before the next one is due.
 func DefaultRequestTimeout(ttl time.Duration) time.Duration { return ttl / 6 }
 

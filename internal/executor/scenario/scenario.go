@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
@@ -151,7 +150,7 @@ func (s Scenario) WithDefaults() Scenario {
 	s.PollEvery = Duration(lease.PollEvery)
 	// The default timeout is a small part of the ttl. So if a renewal gets no reply, the holder has
 	// time to send another before the lease ends.
-	s.RequestTimeout = cmp.Or(s.RequestTimeout, Duration(limits.DefaultRequestTimeout(s.TTL.D())))
+	s.RequestTimeout = cmp.Or(s.RequestTimeout, s.TTL/6)
 	s.Duration = cmp.Or(s.Duration, Duration(defaultDuration))
 	if s.Workload == (Workload{}) {
 		s.Workload = Workload{
