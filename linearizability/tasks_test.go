@@ -24,6 +24,7 @@ func TestTasks(t *testing.T) {
 		claimed       = "request! c0 19 Task=a Claims;"
 		acknowledged  = "request! c0 23 Task=a Acknowledges;"
 		redelivered   = "request! c0 30 Task=a Claims;"
+		together      = "task! c0 23-26 Task=a; task! c1 23-26 Task=a;"
 		atMostOnce    = "Delivery=at-most-once;"
 
 		twice, mayRepeat = "ran-twice violation", "ran-twice limitation"
@@ -70,6 +71,7 @@ func TestTasks(t *testing.T) {
 		"an outage hits two replicas": {first + "outage! c0 23-40; task! c1 41-44 Task=a; task! c2 60-63 Task=a", mayRepeat},
 		"an earlier stall":            {"stall c-1 5-14;" + first + "task! c1 20-23 Task=a", twice},
 		"a stall within one lease":    {first + claimed + "stall c-1 21-30; task! c1 22-25 Task=a", twice},
+		"a stall just after a claim":  {claimed + "stall c-1 19-23; request! c1 23 Task=a Claims;" + together, twice},
 		"a stall after the ack":       {first + acknowledged + "stall c-1 25-50;" + second, twice},
 		"a stall before the line":     {"stall c-1 2-20;" + first + "task! c1 21-24 Task=a", "ran-twice undecided"},
 		"a stall after a prefetch":    {"request! c1 5 Task=a Claims; stall c-1 6-19;" + claimed + first + second, "ran-twice undecided"},

@@ -19,8 +19,8 @@ import (
 type possession struct {
 	index.Span
 	process *worklog.Process
-	// leased is the earliest time from which the task's lease is taken to count. It differs from
-	// From only if the claim is not in the history; see limits.TaskLead.
+	// leased is the earliest time from which the task's lease is taken to count. If the claim is
+	// not in the history, see limits.TaskLead.
 	leased time.Duration
 	// began reports that the process began the task.
 	began bool
@@ -35,7 +35,10 @@ func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *wo
 	has := possession{process: r.Process, began: true, needed: r.From, acknowledged: r.Acknowledged > 0}
 	if r.Claimed > 0 {
 		has.From = earlier(p, r.Process, r.Claimed, limits.StepSlack)
-		has.leased = has.From
+		// The lease counts from the claim itself, without the slack, because the length that is assumed
+		// for a lease already has a wide margin. Only a stall or a fault that held the reply up makes
+		// the lease older.
+		has.leased = min(r.Claimed, has.From+limits.StepSlack)
 	} else {
 		has.From = earlier(p, r.Process, r.From, limits.TaskMargin(&p.Params))
 		has.leased = earlier(p, r.Process, r.From, limits.TaskLead(p.TTL))
