@@ -264,12 +264,14 @@ func (p *Pass) shortenedExpiry(h *index.Hold, shift time.Duration) time.Duration
 // reply is delayed. c1's lease expires, and c0 acquires the lock and begins h. Only then does c1
 // get its reply and begin the hold "later".
 func (p *Pass) MayPrecede(later, h *index.Hold) bool {
-	// In the example, c1's lease ended before h began. A correct lock needs an excuse for that. The
-	// exception is a lock that promises FencedOnly, which declares that a client may go on believing
-	// in a lease that has ended.
-	stale := p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
-	// c1's acquire must also have been under way already when h began.
-	return stale && later.Acquire.From <= h.From
+	// In the example, c1's acquire was already under way when h began.
+	if later.Acquire.From > h.From {
+		return false
+	}
+	// c1's lease also ended before h began. A correct lock needs an excuse for that. The exception is
+	// a lock that promises FencedOnly, which declares that a client may go on believing in a lease
+	// that has ended.
+	return p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 }
 
 // Takeover returns the first hold of another client that began in [from, to) and proves that h no
@@ -280,15 +282,18 @@ func (p *Pass) Takeover(h *index.Hold, from, to time.Duration) *index.Hold {
 		if next.From >= to || p.Permits() > 1 {
 			break
 		}
+		if next.From < from || !next.Excludes(h) {
+			continue
+		}
 		// The hold "next" began after h, but it proves nothing unless the store also granted it after
 		// h. One sign of that order is a greater fencing token.
-		byToken := next.Token > h.Token && h.Token != 0
+		if next.Token > h.Token && h.Token != 0 {
+			return next
+		}
 		// Without that sign, trust the order in which the two holds began, unless the reply that
 		// granted "next" may have been delayed. A lease that had expired on arrival suggests such a
 		// delay.
-		byTime := !next.ExpiredWhenGranted() && !p.MayPrecede(next, h)
-		isLater := byToken || byTime
-		if next.From >= from && next.Excludes(h) && isLater {
+		if !next.ExpiredWhenGranted() && !p.MayPrecede(next, h) {
 			return next
 		}
 	}
