@@ -51,7 +51,8 @@ func probeCommand() *cobra.Command {
 		Long: `Probe runs every short sequence of a lock's calls. It then injects each fault at
 each of their requests: a delay, a lost reply, a pause, a crash, a clock jump
 and others, followed by further calls. It needs no promises from the lock. Each
-finding is shrunk, confirmed, and at once shown as the requests that led to it.
+finding is shrunk, and at once shown as the requests that led to it. A violation
+counts at first sight, unless a stall of the host could explain it.
 
 A limitation is harm that follows from what the lock declares and from what its
 API lacks, such as a paused holder without a deadline that outlives its lease.

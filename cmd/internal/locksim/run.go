@@ -69,7 +69,9 @@ func runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run a lock under faults and check its promises",
-		Long: `Run tests a lock under random faults.
+		Long: `Run tests a lock under random faults. As in a probe, an overlap that the
+declared kind of lease cannot prevent is a limitation, which fails the run only
+with --strict.
 
 By default it simulates a few hundred seeds, and then runs the lock on an
 embedded NATS server under clock faults, partitions and latency. With --seed,
