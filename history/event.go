@@ -61,9 +61,9 @@ type Event struct {
 	// waiting acquire sends many requests, and its lease starts no earlier than the last request.
 	// The default is the time of the invoke, or At for an operation that has no invoke.
 	NotBefore int64 `json:"not_before,omitzero"`
-	// LeaseFrom, on the ok of an acquire, is when the client sent the first request that may have taken
-	// the lease, if that is known. It is weaker than NotBefore: it bounds the age of the lease, but
-	// does not order the grant among other calls.
+	// LeaseFrom, on the ok of an acquire, is when the client sent the first request that may have
+	// taken the lease, or 0 if that is unknown. The checker uses it only to estimate how old the
+	// lease may be. Unlike NotBefore, it is not used to decide which of two calls came first.
 	LeaseFrom int64 `json:"lease_from,omitzero"`
 	// NotAfter is the latest time at which a call with an unknown outcome can have taken effect.
 	// By default there is no such bound (but see docs/reference/evidence.md).
@@ -195,7 +195,7 @@ func (e *Event) is(phases phaseSet, ops ...Op) bool {
 	return phases&(1<<e.Phase) != 0 && slices.Contains(ops, e.Op)
 }
 
-// needsTask reports whether e is an event of a task.
+// needsTask reports whether e must name a task in its field Task.
 func (e *Event) needsTask() bool {
 	return e.is(anyPhase, OpSubmit, OpTask) || e.Op == OpRequest && (e.Claims || e.Acknowledges)
 }

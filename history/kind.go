@@ -63,7 +63,8 @@ var kindNeeds = map[Kind]string{
 func (p *Params) validateKind() error {
 	switch needs, known := kindNeeds[p.Kind]; {
 	case p.Kind == KindRandom && p.impliedKind() == KindLibrary:
-		// A random run may have the profile of a library, but must then state its kind.
+		// A random run may have the profile of a library. It must then state its kind, because
+		// KindLibrary would otherwise be inferred.
 	case known && p.Kind != p.impliedKind():
 		return fmt.Errorf("kind %q contradicts the rest of the header, which must have %s", p.Kind, needs)
 	case p.Kind.IsProbe() && p.Profile == nil:

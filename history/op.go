@@ -57,12 +57,12 @@ const (
 	// value is stored.
 	OpStore
 
-	// OpFault records an injected Fault: invoke when the fault fires, and ok when it ends. Client
-	// is its target, or 0 for the server. The event belongs to no process. Only in a probe does the
-	// checker use it to excuse the lock; other runs have Params.Disturbed for that.
+	// OpFault records an injected Fault: invoke when the fault fires, and ok when it ends. Client is
+	// its target, or 0 for the server. The event belongs to no process. In every kind of run, the
+	// checker uses it to decide whether a failure has an excuse.
 	OpFault
 
-	// The remaining operations occur only in probes, and belong to no process.
+	// The remaining operations belong to no process either. Lockproof records them only in probes.
 
 	// OpStall (invoke, then ok) is a time in which the server answered nobody, although no fault
 	// was active. Client is 0.
@@ -114,7 +114,8 @@ const (
 	OpSkip
 )
 
-// OfProbe reports whether o matters only to the verdict of a probe.
+// OfProbe reports whether o is OpFault, or one of the operations that Lockproof records only in
+// probes. The events of these operations belong to no process.
 func (o Op) OfProbe() bool { return OpFault <= o && o <= OpSkip }
 
 // ops has the name of each operation, the phases that it may have, and what its events must refer to.

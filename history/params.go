@@ -69,12 +69,13 @@ type Params struct {
 	// acknowledged, of any lock. They start the time for Promises.Recovery, and excuse nothing
 	// else. If a time is not known exactly, give the latest possible one.
 	LostWrites []time.Duration `json:"lost_writes,omitzero"`
-	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe. A
-	// random run measures nothing, and uses only Deadline, OtherLacksDeadline, LossSignal and Session.
+	// Profile is what was measured of the lock before a probe. It must be set if Kind is a probe. In
+	// a random run it is optional, and the checker reads only its fields Deadline,
+	// OtherLacksDeadline, LossSignal and Session.
 	Profile *Profile `json:"profile,omitzero"`
 	// RequestTimeout is the timeout for one request that the clients were given. The default is TTL/6.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
-	// Strict makes every limitation a violation; see Contract.
+	// Strict makes every warning and every limitation a violation; see Contract.
 	Strict bool `json:"strict,omitzero"`
 }
 
@@ -88,8 +89,10 @@ type Network struct {
 	// Denials lists the intervals in which the store may have refused a client's requests with a
 	// non-retryable error. The client may then have been unable to undo a write.
 	Denials []Interval `json:"denials,omitzero"`
-	// Hits lists the requests that a fault hit by chance, each from when it was sent until its reply.
-	// In a random run, such a fault excuses nothing unless it hit a request or a renewal failed.
+	// Hits is for the faults that pick requests by chance. It lists the requests that they hit, each
+	// from when it was sent until its reply or its timeout. In a random run, such a fault excuses the
+	// expiry of a lease only if it hit the holder. A renewal with an unknown outcome counts as a hit
+	// even if it is not listed.
 	Hits []Interval `json:"hits,omitzero"`
 	// Reconnect is how much longer a request takes that has to open a connection.
 	Reconnect time.Duration `json:"reconnect,omitzero"`

@@ -27,8 +27,9 @@ type Profile struct {
 	Session bool `json:"session,omitempty"`
 	// Permanent reports that the lock is taken never to expire. Lease and Takeover are then the ttl.
 	Permanent bool `json:"permanent,omitempty"`
-	// Outlasted is for how long a Permanent lock of a library was seen to stay taken after its
-	// holder had crashed. It is 0 if nobody watched the lock, or if the lock was freed after all.
+	// Outlasted is set only for a library whose lock is Permanent. It is how long the lock was seen
+	// to stay taken after its holder had crashed. It is 0 if that was not tested, or if another
+	// client did get the lock.
 	Outlasted Duration `json:"outlasted,omitzero"`
 	// SharedByThreads reports that the lock belongs to a client, and does not exclude its threads.
 	SharedByThreads bool `json:"shared_by_threads,omitempty"`
@@ -93,7 +94,8 @@ type Traffic struct {
 	Work bool `json:"work,omitempty"`
 }
 
-// maxProfileTime bounds the durations of a profile and the ttl of a probe, so that their multiples cannot overflow.
+// maxProfileTime bounds the durations of a profile, and the ttl and the request timeout of a probe,
+// so that their multiples cannot overflow.
 const maxProfileTime = 720 * time.Hour
 
 // Validate returns an error if a duration is out of range, or a regular expression is invalid.

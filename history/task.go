@@ -41,9 +41,10 @@ type TaskProfile struct {
 	Claim string `json:"claim,omitempty"`
 	// Ack has a line for each kind of request with which a replica reports a task as done.
 	Ack string `json:"ack,omitempty"`
-	// AfterTask has a line for each kind of request that a replica must have sent after a task, before
-	// the task counts as acknowledged. Unlike Ack, it includes requests that come long after the task.
-	// It is empty if no acknowledgment was recognized.
+	// AfterTask has a line for each kind of request that may be part of an acknowledgment. A task
+	// counts as acknowledged only once its replica has followed it with a request of each kind.
+	// Unlike Ack, AfterTask includes requests that come long after the task. It is empty if no
+	// acknowledgment was recognized.
 	AfterTask string `json:"after_task,omitempty"`
 	// Requeue has a line for each kind of request with which a replica returns the task of a crashed
 	// replica to the queue.

@@ -102,7 +102,9 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 // in progress. In a valid history:
 //
 //   - Times never decrease. No event has a phase that its operation does not allow.
-//   - Every operation belongs to the kind of the run, and every client is one of p.Clients.
+//   - Every operation is one that this kind of run can have. If p.Clients is set, the index of every
+//     client is less than that.
+//   - Stalls of the server begin and end in turn, and so do drains.
 //   - An event with the phase ok, fail or info (unknown outcome) follows the invoke of its call. A
 //     call is open between the two events.
 //   - A process has at most one open acquire per lock. It has at most one open renew and one open

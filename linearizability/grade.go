@@ -64,8 +64,9 @@ func conclude(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rul
 	if v.Vacuous != "" {
 		v.Verdict = verdict.OK
 	}
-	// A probe must not pass if it left a safety property undecided, skipped a step, or tested nothing.
-	// Only these reasons make a probe vacuous, so replace the reason that verdictops.Conclude gave.
+	// A probe must not pass if it left a safety property undecided, skipped a step, or never saw a
+	// grant or any work. Only these reasons make a probe vacuous, so replace the reason that
+	// verdictops.Conclude gave.
 	if v.Verdict != verdict.Violation {
 		v.Vacuous = cmp.Or(doubt, skipped(t, v.Symptoms), untested(t, v.Symptoms))
 	}
@@ -103,8 +104,8 @@ func adoptPromises(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline
 }
 
 // asSymptom returns the symptom for the broken promise p. p.Events lists the events that show the
-// failure, and the symptom is attributed to the client of the last of them that is not later than the
-// failure. Later events, such as the release of the other holder, only complete the picture.
+// failure, and p.At is the time of the failure. The symptom is attributed to the client of the last
+// event up to that time. Later events, such as the release by the other holder, are only context.
 func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) verdict.Symptom {
 	s := verdict.Symptom{
 		Kind:      verdict.SymptomKind(p.Name),
@@ -125,7 +126,8 @@ func asSymptom(ctx context.Context, p *verdict.Property, t *timeline.Timeline) v
 	return s
 }
 
-// needsTime reports whether an unrecorded stall could have broken the promise p.
+// needsTime reports whether an unrecorded stall could have broken the promise p. It assumes so for
+// every promise of the class Liveness, and for none of the class Safety.
 func needsTime(ctx context.Context, t *timeline.Timeline, p *verdict.Property) bool {
 	if p.Class != verdict.Notice {
 		return p.Class == verdict.Liveness
@@ -154,8 +156,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		}
 		// Add the cases that the rule has checked to the property's evidence.
 		property.Evidence = verdictops.Sum(property.Evidence, strict.Tally.Evidence())
-		// In the cases below, this rule decides the result of its property. Set the result as if there were
-		// no symptom. If the rule reported one, the loop at the end of applyRules corrects it.
+		// In the cases below, this rule decides the result of its property. Set the result as if there
+		// were no symptom. If the rule reported one, the last loop of applyRules corrects the result.
 		switch {
 		case strict.Result.Detail != "":
 			property.Verdict = strict.Result.Verdict
@@ -189,8 +191,9 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 	}
 }
 
-// regradeAsViolations makes every warning and limitation of v a violation, as history.Params.Strict asks. It
-// must come after all else, so that a symptom with an excuse never takes the place of one without.
+// regradeAsViolations makes every warning and limitation of v a violation, as history.Params.Strict
+// asks. It must be called after the symptoms have been sorted and their duplicates removed.
+// Otherwise a former limitation could displace a real violation of the same kind.
 func regradeAsViolations(v *verdict.Verdict, t *timeline.Timeline) {
 	var decided, undecided []verdict.Symptom
 	for _, s := range v.Symptoms {
@@ -230,8 +233,9 @@ func apply(rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
 // alike reports whether two symptoms have the same kind, and are equally grave.
 func alike(a, b verdict.Symptom) bool { return a.Kind == b.Kind && rank(a) == rank(b) }
 
-// firstOfEachKind keeps only one of any symptoms that have the same kind and are equally grave. That
-// is the first that no stall could explain, or else the very first. The kinds keep their order.
+// firstOfEachKind keeps only one of any symptoms that have the same kind and are equally grave. It
+// prefers the first whose field Timing is false, because no stall could explain that one. If there
+// is none, it keeps the first of them. The kinds keep their order.
 func firstOfEachKind(all []verdict.Symptom) (first []verdict.Symptom) {
 	for _, s := range all {
 		switch i := slices.IndexFunc(first, func(known verdict.Symptom) bool { return alike(known, s) }); {
@@ -269,9 +273,11 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	return tolerant
 }
 
-// excuseLostWrite turns a broken safety promise of a random run into a limitation, if the server had
-// lost a write before. A lost write then has the same grade whether it shows as two holders, as a
-// repeated token, or as a lost update. The promise Recovery is about lost writes, so it stays broken.
+// excuseLostWrite turns a broken safety promise of a random run into a limitation, if the server
+// had lost a write by the time of the failure. Two holders after a lost write are only a
+// limitation, so its other effects, such as a lost update, should be no graver. The promise
+// Recovery stays broken, because it says how the lock copes with lost writes. With t.Strict,
+// nothing is excused.
 func excuseLostWrite(p *verdict.Property, t *timeline.Timeline) {
 	broken := p.Verdict == verdict.Violation && !p.Informational && p.Class == verdict.Safety
 	before := func(f timeline.Fault) bool { return f.Effect == fault.LostWrite && int64(f.From) <= p.At }
@@ -309,13 +315,16 @@ func applyFor(s verdict.Symptom, rule timeline.Rule, p *timeline.Pass) []verdict
 	return slices.DeleteFunc(apply(rule, p), func(o verdict.Symptom) bool { return !alike(o, s) })
 }
 
-// mostCertain is given the symptoms of one kind that the recorded stalls do not explain. A stall may
-// also have gone unrecorded. So mostCertain applies the rule again, as if the host had stalled for
-// t.Period (about one ttl) just before the first symptom. If that symptom disappears, it goes on in the
-// same way with the next one that remains.
+// mostCertain returns the symptom to report, given the symptoms of one kind that the recorded
+// stalls do not explain. It prefers a symptom that an unrecorded stall could not explain either.
 //
-// The result is the first symptom that survives the stall before it. If none does, the result is the
-// very first symptom, with Timing set unless the symptoms together need too many stalls.
+// To find one, it supposes that the host stalled for t.Period (about one ttl) just before the first
+// symptom, and applies the rule again. If that symptom remains, it is the result. Otherwise
+// mostCertain supposes a further stall before the next symptom that remains, and so on.
+//
+// If the supposed stalls explain all symptoms, the result is the first symptom, with Timing set. If
+// that takes more than limits.UnrecordedStalls stalls, the result is also the first symptom, but
+// Timing is false, because so many unrecorded stalls are unlikely.
 func mostCertain(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, symptoms []verdict.Symptom) verdict.Symptom {
 	first := symptoms[0]
 	first.Timing = true
@@ -323,8 +332,9 @@ func mostCertain(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, 
 	for s := symptoms[0]; ; {
 		supposed = append(supposed, index.Span{From: s.At - t.Period, To: s.At})
 		remaining := slices.DeleteFunc(applyFor(s, rule, t.Tolerantly(ctx, supposed...)), func(o verdict.Symptom) bool {
-			// A rule sets Timing itself if it cannot tell what a stall would change. Assume that one stall
-			// explains all such symptoms that are close together.
+			// Some rules cannot tell what a stall would change. They report their symptom even if a stall
+			// is supposed, and set Timing themselves. Treat such a symptom as explained, unless it comes
+			// more than t.Period after s.
 			return o.Timing && o.At <= s.At+t.Period
 		})
 		switch {
@@ -376,9 +386,10 @@ func missingDeclaration(ctx context.Context, t *timeline.Timeline, rule timeline
 	return history.Contract{}
 }
 
-// likelyLeases returns the kinds of lease that a lock which declares none may have, the likeliest
-// first. The measurements before a probe suggest one kind. A random run shows at most that the lock
-// renews. If it does not show that, a fixed lease comes last, because that kind excuses the most.
+// likelyLeases returns the kinds of lease to suggest for a lock that declares none, in the order in
+// which to try them. For a probe, the measurements suggest one kind. A random run can show only
+// that the lock renews its leases. If the run shows no renewal, both kinds are tried. A fixed lease
+// comes last, because that kind excuses the most.
 func likelyLeases(t *timeline.Timeline) []history.LeaseKind {
 	switch {
 	case t.IsProbe():
@@ -458,7 +469,7 @@ func skipped(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 }
 
 // untested returns the reason why a probe has tested nothing, or "" if it has tested something. A
-// probe has tested nothing if its subject neither did its job nor showed a symptom.
+// probe has tested nothing if it has no grant, no unit of work, no task that began, and no symptom.
 func untested(t *timeline.Timeline, symptoms []verdict.Symptom) string {
 	works := func(e history.Event) bool { return e.Op == history.OpWork || e.Op == history.OpTask }
 	switch {

@@ -32,18 +32,20 @@ const (
 // third to spare. The checker, the workloads and package explore all use this threshold.
 func LongStall(lease time.Duration) time.Duration { return lease / 3 }
 
-// UnrecordedStalls is how many separate stalls may have gone unrecorded in one run. A symptom that
-// needs more of them as its explanation has already recurred, just as if it had shown in other runs.
+// UnrecordedStalls is how many separate stalls are assumed to go unrecorded in one run, at most. A
+// symptom that such a stall could explain is normally believed only if it recurs in another run.
+// But if it shows so often in one run that more stalls would be needed, it is believed at once.
 const UnrecordedStalls = 2
 
-// UnrecordedReadDelay is how much later than WorkSlack a unit of work may be recorded, without a
-// recorded stall. It is short, because the process that reads the replicas' output measures its own
-// stalls, and misses only brief ones.
+// UnrecordedReadDelay is how much an unrecorded stall may delay the recording of a unit of work, in
+// addition to WorkSlack. It is short, because the process that reads the replicas' output measures
+// its own stalls, and misses only brief ones.
 const UnrecordedReadDelay = 2 * WorkSlack
 
-// StallInMeasurement is how much of a measured time may consist of stalls. Stalls may thus double the
-// limits that follow from that time, or add one lease to it. A stricter bound would reject programs
-// that keep the host busy by themselves while they start.
+// StallInMeasurement is how much of a measured time may consist of stalls, if the measurement is to
+// be used. Stalls may thus double the true value, or add one lease to it, and the limits that
+// follow from it grow too. A stricter bound would reject applications that keep the host busy by
+// themselves while they start.
 func StallInMeasurement(measured, lease time.Duration) time.Duration { return max(measured/2, lease) }
 
 // RequestHeadroom is how long the host may stall during a request without making the request time
@@ -83,13 +85,16 @@ func OldestGrantRequest(lease time.Duration) time.Duration { return lease / 2 }
 // the first of them.
 func LeaseStartSlack(lease time.Duration) time.Duration { return lease / 10 }
 
-// DefaultRequestTimeout is the timeout of one request unless a history has another. It lets a renewal
-// time out and be repeated before the next one is due.
+// DefaultRequestTimeout is the timeout of one request, for a history that does not state one. It is
+// short enough for a renewal to time out and be repeated before the next one is due.
 func DefaultRequestTimeout(ttl time.Duration) time.Duration { return ttl / 6 }
 
-// ReplyAfterFault is how long after the end of a fault a client gets a reply that the fault has held
-// up. TCP doubles its wait before each retransmission, which may take as long again as the fault
-// lasted. The client may also need two retries: one that finds its connection broken, and one more.
+// ReplyAfterFault is how long after the end of a fault a client may still get a reply that the
+// fault has held up. The arguments are the length of the fault, and the time that one retry takes.
+//
+// TCP doubles its wait before each retransmission, so the next one may come as long after the fault
+// as the fault lasted. The client may also need two retries, because the first may only find that
+// its connection is broken.
 func ReplyAfterFault(length, retry time.Duration) time.Duration { return length + 2*retry }
 
 // TakeoverWindow is how long after the end of a holder's fault a takeover can still be blamed on
@@ -135,9 +140,10 @@ func FaultEndSlack(requestTimeout time.Duration) time.Duration { return requestT
 // waited for its second check.
 func ShortestWait(pollEvery time.Duration) time.Duration { return pollEvery / 2 }
 
-// SlowReentry is how long a reentry must have waited, when its caller's lease ends, to show that it
-// was waiting for that end. The argument is [Timing.ShortestLease]. A shorter wait proves nothing,
-// because the lease may happen to expire during a reentry of ordinary length.
+// SlowReentry applies to a reentry that is still waiting when its caller's lease ends. If it has by
+// then waited for longer than SlowReentry, it is taken to have waited for that end. A shorter wait
+// proves nothing, because the lease may happen to expire during a reentry of ordinary length. The
+// argument is [Timing.ShortestLease].
 func SlowReentry(shortestLease time.Duration) time.Duration { return shortestLease / 2 }
 
 // Timing has the limits that depend on a lock's profile. The script of a probe takes the lengths of
@@ -290,8 +296,8 @@ func LongestWorkGap(w history.Work, ttl time.Duration) time.Duration {
 	return max(ttl/2, longestUsualGap(w))
 }
 
-// FirstUnit is the longest time for which a replica runs between getting the lock, or last checking
-// it, and its next unit of work.
+// FirstUnit is how long a replica may need to do a unit of work, once it has got the lock or has
+// checked that it still has the lock. Time in which the replica cannot run does not count.
 func FirstUnit(w history.Work) time.Duration { return w.Startup.D() + longestUsualGap(w) + WorkSlack }
 
 // ReplicaNotice is how long a replica may go on working after it has lost its lease during a pause.
@@ -327,18 +333,21 @@ func TaskTimeout(p *history.Params) time.Duration {
 
 // Limits for the requests with which a replica claims and acknowledges a task.
 const (
-	// StepSlack is how long a claim may have been under way before its recorded request, and an
-	// acknowledgment after its recorded request. Either may consist of several requests in a row.
+	// StepSlack is how much earlier than recorded a claim may have begun, and how much later than
+	// recorded an acknowledgment may have ended. Either may consist of several requests in a row, but
+	// the history has only one time for it.
 	StepSlack = 2 * WorkSlack
 
-	// LatestAcknowledgment is how long after its end a task is assumed to be acknowledged, if the
-	// history shows no acknowledgments. It is twice the interval at which Kafka's clients send theirs.
+	// LatestAcknowledgment is the longest time that is assumed between the end of a task and its
+	// acknowledgment, if the history shows no acknowledgments. It is twice the interval at which
+	// Kafka's clients send their acknowledgments.
 	LatestAcknowledgment = 10 * time.Second
 )
 
-// TaskLead is how much of its lease a task is assumed to have used up when it begins, if the history
-// shows neither its claim nor its submission. A replica that is running normally renews or uses a
-// lease before it is older than that. So a stall that ended earlier cannot have cost the lease.
+// TaskLead is how old the lease of a task may be when the task begins, if the history shows neither
+// its claim nor its submission. It is one interval between renewals, because a replica would
+// normally have renewed an older lease. So a stall that ended more than TaskLead before the task
+// began is not taken to have cost the lease.
 func TaskLead(ttl time.Duration) time.Duration { return renewalInterval(ttl) }
 
 // TaskMargin returns how long before the beginning of a task a replica is assumed to have claimed it,

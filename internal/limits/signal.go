@@ -6,9 +6,11 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// SignalsLoss reports whether a holder in h was told that it had lost its lease. Two losses do not
-// count, because the executor records them itself: one at the instant of the holder's crash, and one
-// that the holder learned of from a renewal of its own that failed.
+// SignalsLoss reports whether h shows that the lock has a loss signal. An OpLost shows that, except
+// in two cases in which the executor records the event without any signal:
+//
+//   - The holder crashed at that instant.
+//   - The holder renewed its lease manually, and that renewal failed.
 func SignalsLoss(h history.Events) bool {
 	return slices.ContainsFunc(h, func(lost history.Event) bool {
 		crash := func(e history.Event) bool {
@@ -18,7 +20,8 @@ func SignalsLoss(h history.Events) bool {
 	})
 }
 
-// foundByRenewal reports whether the last renewal that began before the loss was the caller's, and failed.
+// foundByRenewal reports whether the holder learned of the given loss from a manual renewal. That
+// is so if the last renewal of the grant that had begun by then was manual, and failed.
 func foundByRenewal(h history.Events, lost history.Event) (found bool) {
 	manual := false
 	for _, e := range h {

@@ -17,7 +17,8 @@ type Symptom struct {
 	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
 	// Timing is true if a stall that went unrecorded could have caused the symptom. Such a symptom
-	// counts as proven only if a later run shows it too. Any other symptom is proven at first sight.
+	// counts as proven only if another run shows it too. It is also true if the symptom is Undecided
+	// because a recorded stall explains a broken rule.
 	Timing bool `json:"timing,omitempty"`
 	// Property is the name of the property under which the symptom is reported.
 	Property string `json:"property"`
@@ -29,8 +30,8 @@ type Symptom struct {
 	// be a violation. For example, if two threads of a client held the lock at once, Declare has
 	// SharedByThreads set. It is zero if there is no such suggestion.
 	Declare history.Contract `json:"declare,omitzero"`
-	// Lacks is set for a limitation. It names what the lock would need in order to avoid the
-	// symptom, such as "a deadline".
+	// Lacks is set for a limitation, even if history.Params.Strict has made it a violation. It names
+	// what the lock would need in order to avoid the symptom, such as "a deadline".
 	Lacks string `json:"lacks,omitempty"`
 	// Lock is the name of the lock that the symptom concerns, if any.
 	Lock string `json:"lock,omitempty"`

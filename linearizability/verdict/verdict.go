@@ -126,9 +126,10 @@ type Property struct {
 	Informational bool `json:"informational,omitempty"`
 	// Detail explains the verdict in one sentence.
 	Detail string `json:"detail"`
-	// Lacks is set if the property has not failed, but only because a limitation excuses what happened.
-	// It names what the lock would need to avoid that, such as "a deadline", and Detail describes the
-	// limitation. The verdict of a probe has its limitations in Verdict.Symptoms instead.
+	// Lacks is set if something went wrong that is only a limitation, so that the property has not
+	// failed. It names what the lock would need to avoid the limitation, such as "a deadline". Detail
+	// then describes what went wrong. The verdict of a probe has its limitations in Verdict.Symptoms
+	// instead.
 	Lacks string `json:"lacks,omitempty"`
 	// Evidence counts the chances that the property had to fail.
 	Evidence

@@ -25,7 +25,8 @@ type builder struct {
 	// signal or a crash. An expired grant stays active, because its holder still awaits a loss
 	// signal.
 	active map[int][]*Grant
-	// ongoing says for OpStall and for OpDrain whether one has begun and not ended.
+	// ongoing[OpStall] is true while a stall of the server lasts, and ongoing[OpDrain] during a
+	// drain.
 	ongoing map[history.Op]bool
 }
 

@@ -417,14 +417,15 @@ func OrForever(d time.Duration) time.Duration {
 	return d
 }
 
-// mayEndAnyLease reports whether f makes the server drop leases early, whichever lock they belong to.
-// A fault that changes one record is not among these, because an OpTamper says which lock it hit.
+// mayEndAnyLease reports whether f may make the server drop a lease of any lock early. It is false
+// for a fault that changes only one record, because an OpTamper then says which lock was hit.
 func mayEndAnyLease(f fault.Fault) bool {
 	return f.Effect == fault.LostWrite || f.Effect == fault.StoreClock
 }
 
-// addServerFaults records the start and the end of each fault that may end any lease as tampering
-// with every lock. Like tampering, such a fault can change a record without any call of a client.
+// addServerFaults handles the faults that may end a lease of any lock. It records the start and the
+// end of each such fault as tampering with every lock. Like tampering, such a fault can change a
+// record without any call of a client.
 func (x *Index) addServerFaults() {
 	for i := range x.Events {
 		if e := &x.Events[i]; e.Op == history.OpFault && mayEndAnyLease(*e.Fault) {

@@ -84,7 +84,8 @@ type Lock struct {
 	// Tampered lists, in ascending order, the times at which something other than a client changed
 	// the lock's record. A fault of the server that may end any lease counts as such a change.
 	Tampered []time.Duration
-	// Edited is like Tampered, but without the faults of the server. It has the times of OpTamper.
+	// Edited is like Tampered, but has only the times of OpTamper events. It leaves out the lost
+	// writes and the errors of the server's clock.
 	Edited []time.Duration
 	// Damaged has, for each element of Tampered, the interval in which that change may affect calls.
 	Damaged []Span

@@ -6,14 +6,15 @@ import (
 	"github.com/lockproof/lockproof/history"
 )
 
-// checkKind returns an error if a run of the given kind cannot have the operation op. The rules for
-// that kind would ignore the operation. So a history of tasks whose header lacks the delivery could
-// otherwise pass, although a task ran twice.
+// checkKind returns an error if a run of the given kind cannot have the operation op. Without this
+// check, the rules for that kind would silently ignore the operation. For example, a history of
+// tasks whose header lacks contract.delivery is taken for another kind. It could then pass although
+// a task ran twice.
 func checkKind(kind history.Kind, op history.Op) error {
 	ofReplicas := kind == history.KindLeader || kind == history.KindTasks
 	ofCalls := kind == history.KindRandom || kind == history.KindLibrary
 	if !ofReplicas && !ofCalls {
-		return nil // the kind is that of a further workload, which may record anything
+		return nil // a workload that this package does not know may record anything
 	}
 	allowed := true
 	switch op {

@@ -86,9 +86,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	// if that was long before "at".
 	expired := since - p.Expiry
 	// clearedAt has, by client, the start of a release that must have removed whatever the client had
-	// left in the store, so that its earlier calls and faults no longer matter. There are two such calls:
-	//   - A release is canceled and fails, and the client calls release again.
-	//   - The client is granted the lock despite a fault, and releases it after the fault.
+	// left in the store. The client's earlier calls and faults then no longer matter. Such a release
+	// either repeats a release that was canceled, or meets the conditions of leavesNothing.
 	clearedAt := map[int]time.Duration{}
 
 	// A recent hold that was not definitely released may have left its lease in the store, unless
@@ -125,7 +124,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	for _, f := range p.Faults {
 		over := p.WithRecovery(f).To
 		if f.Effect == fault.ReplicaLag {
-			// A lag breaks no connection, and ends only when the replica has caught up.
+			// The lag of a backup server needs no recovery: it breaks no connection, and f.To is when the
+			// backup has caught up.
 			over = f.To
 		}
 		switch {
@@ -155,8 +155,9 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 		return false
 	}
 	for _, f := range p.Faults {
-		// A request that f has delayed may arrive some time after f has healed, and rightly take the
-		// lock. It is taken to have arrived only once a whole acquire has followed.
+		// f must have healed by the time healedBy. Normally that is the start of the acquire, because a
+		// delayed or duplicated request may arrive after f has healed, and take the lock again. A fault
+		// that only loses messages or delays replies cannot do that, so it may last until the release.
 		healedBy := h.Acquire.From
 		if f.Effect == fault.DelayReply || f.Impact() == faulttable.Cuts && f.Effect != fault.DuplicateRequest {
 			healedBy = release.From
@@ -177,7 +178,8 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 // releaseCalls returns two of the calls that tried to release h. There may be several, because the
 // script of a probe may repeat a release that has failed (history.OpRepeat). The result "first" is
 // the earliest of them. The result "last" is the latest that had definitely freed the lock by the
-// given time, or the close that had done so. Either is nil if there is no such call.
+// given time. If that release was part of a close, "last" is the close; see closeOf. Either result
+// is nil if there is no such call.
 func releaseCalls(p *timeline.Pass, h *index.Hold, by time.Duration) (first, last *index.Call) {
 	for _, k := range slices.Concat(h.Grant.CallsOf(history.OpRelease), h.Grant.CallsOf(history.OpRepeat)) {
 		if first == nil {
@@ -186,7 +188,8 @@ func releaseCalls(p *timeline.Pass, h *index.Hold, by time.Duration) (first, las
 		if closing := closeOf(p, k); closing != nil && closing.To <= by {
 			last = closing
 		}
-		// If a repeated release fails with "not held", the lease is definitely gone too.
+		// For a release, the phase Fail means that the client no longer held the lock. So if a repeated
+		// release ends with Fail, the lease is definitely gone too.
 		definite := k.Succeeded() || k != first && k.Result.Phase == history.Fail
 		if definite && k.To <= by {
 			last = k
@@ -195,8 +198,8 @@ func releaseCalls(p *timeline.Pass, h *index.Hold, by time.Duration) (first, las
 	return first, last
 }
 
-// closeOf returns the close of which the given call is a part, if that call is a release and the
-// close must have freed the lock. Otherwise it returns nil.
+// closeOf returns the call that closed the client, if the given call is a release that was part of
+// that close, and the close must have freed the lock. Otherwise it returns nil.
 //
 // A close releases all leases of its client. It does not say which of those releases succeeded, so
 // the history records each of them with an unknown outcome. But if the close succeeds, and nothing

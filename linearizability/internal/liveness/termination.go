@@ -57,8 +57,8 @@ func callReturns(p *timeline.Pass) {
 // The reentry succeeds once the lease of c0 has expired, and c0 does not know that c1 could have held
 // the lock in between.
 func waitsForOwnLease(p *timeline.Pass, k *index.Call) (end time.Duration, ok bool) {
-	// The phase Info means that the lock does not offer this kind of reentry. It may take its time to
-	// say so.
+	// The phase Info means that the lock does not offer this kind of reentry. That answer is allowed
+	// to be slow.
 	if k.Op != history.OpReenter || k.Phase() == history.Info || disturbed(p, k) {
 		return 0, false
 	}
@@ -133,8 +133,10 @@ func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
 		return true
 	}
 	if kind == timeline.ServerError {
-		// A stall of a whole lease can make the call retry, and collide with its own first attempt. Only
-		// recorded stalls count, because a call that ends in a deadlock is slow even on an idle host.
+		// A stall as long as a lease can make the call retry, and the server may then reject the retry
+		// because of the first attempt. Count only recorded stalls (Since removes the supposed ones). A
+		// call that ends in a deadlock is slow even on an idle host, so a supposed stall would always
+		// fit.
 		return k.To-k.From-p.Since(k.To).Running(k.From, k.To) >= p.ShortestLease
 	}
 	// Once a stall has ended a client's session with the server, any later call of that client may
@@ -203,7 +205,8 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 	kind := timeline.ReadError(e.Detail)
 	start := max(0, p.LastEvent(e.Client, e.Time(), history.OpStart))
 	started := p.Index.Events[start].Time()
-	// Once a lease has run out, two replicas may do the same work, and either may fail in any way.
+	// If a stall may have ended the lease of any replica, two replicas may have done the same work.
+	// Either of them may then fail with any error.
 	if followsLapse(p, started, e.Time()) {
 		return true
 	}
@@ -212,30 +215,35 @@ func stallExplainsExit(p *timeline.Pass, exit int, worked bool) bool {
 	}
 	timedOut := e.TimedOut || kind == timeline.TimeoutError
 	for _, o := range p.Index.Events[start:exit] {
-		// The exit quotes only one line, and the process may have named the cause in another.
+		// The Detail of the exit has only one line of output, so look for a timeout in recent lines
+		// too.
 		recent := o.Client == e.Client && e.Time()-o.Time() <= p.Period
 		says := recent && o.Op == history.OpOutput && timeline.ReadError(o.Detail) == timeline.TimeoutError
-		// A process that waits for the lock may give up if a stall makes the holder slow.
+		// If this process has not worked but another has, this one was waiting for the lock. Its wait
+		// may have timed out because a stall made the holder slow.
 		waited := !worked && o.Op == history.OpWork
 		timedOut = timedOut || says || waited
 	}
 	if timedOut && p.Stalled(started, e.Time(), limits.LongStall(p.TTL)) {
 		return true
 	}
-	// A safe leader gives up well before its lease ends, and its lease may be a session that the history
-	// does not show. So any long stall since it got the lock may have made it give up. A job needs some
-	// sign of a lease, because many jobs have none.
+	// A careful leader exits well before its lease ends if it cannot renew. Its lease may be a
+	// session that the history does not show. So any long stall since it got the lock may explain the
+	// exit. For a job, which takes the lock once and then exits, require some sign of a lease,
+	// because many jobs have none.
 	mayGiveUp := worked && (!p.Profile.Work.Job || p.ReplicasHaveLease())
 	if mayGiveUp && p.MayExpireInStall(p.FirstKnownLease(e.Client, e.Time()), limits.LongStall(p.TTL), e.Time()) {
 		return true
 	}
-	// The process may also have had a lease before it could work.
+	// A process may also have taken a lease, and have lost it in a stall, before its first work.
 	return p.ReplicasHaveLease() && p.ReplicaMayLapse(e.Client, e.Time())
 }
 
-// followsLapse reports whether a stall may have let a lease run out under a process that had worked, and
-// that ran at some time in [from, to]. The lease must be declared or stated. Regular requests are too
-// weak a sign, because a job that has no lease may send them as part of its work.
+// followsLapse reports whether a stall may have let the lease of any replica run out by the time
+// "to". It considers the processes that had worked, and that ran at some time in [from, to].
+//
+// The contract must have a kind of lease. Unlike ReplicasHaveLease, followsLapse does not take
+// regular requests for renewals, because a job without a lease may send them as part of its work.
 func followsLapse(p *timeline.Pass, from, to time.Duration) bool {
 	return p.Contract.Lease != "" && slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
 		until := to

@@ -43,8 +43,8 @@ func (x *checker) describeConflict(l *index.Lock, conflict []*model.Hold, p *his
 	property.Detail = fmt.Sprintf("c%d acquired %s%s at %s (grant %d)",
 		g.Client, l.Name, index.ModeNote(g.Mode), index.Text(g.Acquire.To), g.ID)
 	// Check the same holds again, ignoring fencing tokens. If that finds no conflict, the order of
-	// the tokens is to blame, and the message says so. If the check gives up, the conflict stands,
-	// but its cause is unknown.
+	// the tokens is to blame, and the message says so. If this second check gives up, the violation
+	// is still reported, but the message names no cause.
 	withoutTokens, err := model.Conflict(x.pass.Context, model.Lease{}, conflict)
 	switch {
 	case len(conflict) == 1:

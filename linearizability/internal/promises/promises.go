@@ -88,8 +88,9 @@ func ofOneHolder(p *history.Promises) map[string]bool {
 // Check checks one property against the history in the given pass, and returns the result with its
 // evidence. The caller fills in the Name and Class of the result.
 //
-// The argument "property" must be a name in [Properties] other than the two that package safety
-// checks. Each call needs a new pass, because the cases are counted in pass.Tally.
+// The argument "property" must be a name in [Properties] other than mutual exclusion and the order
+// of tokens, which package safety checks. Each call needs a new pass, because the cases are counted
+// in pass.Tally.
 func Check(pass *timeline.Pass, property string) verdict.Property {
 	p := &pass.Params
 	if promised, ok := ofOneHolder(&p.Promises)[property]; ok && pass.Permits() > 1 {

@@ -36,8 +36,8 @@ var exclusionRules = []timeline.Rule{
 // asks again, and this time allows for excuses. Each hold then ends as soon as its excuse begins,
 // and the threads of a client may share the lock if the contract says so.
 //
-// An overlap that disappears is a limitation. An overlap that remains is a violation, unless the
-// lock promises FencedOnly.
+// An overlap that disappears is a limitation, or is undecided if its excuse rests on a guess (see
+// needsSession). An overlap that remains is a violation, unless the lock promises FencedOnly.
 func MutualExclusion(p *timeline.Pass) {
 	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
 	for lock := range p.Holds {
@@ -77,8 +77,9 @@ func MutualExclusion(p *timeline.Pass) {
 	}
 }
 
-// needsSession returns holds whose overlap has an excuse only because the lock is guessed to have a
-// session, or nil. It returns nil if the excuse would not change the verdict.
+// needsSession returns holds whose overlap has an excuse only if the lock has a session, or nil. It
+// applies to a random run, in which the session may be a mere guess. It returns nil if the guess
+// makes no difference: with FencedOnly every overlap is a limitation, and with Strict a violation.
 func needsSession(p *timeline.Pass, holds []*index.Hold) []*index.Hold {
 	without := p.WithoutGuessedSession()
 	if without == nil || p.Promises.FencedOnly || p.Strict {
@@ -207,8 +208,9 @@ func RecordedEnd(p *timeline.Pass) func(*index.Hold) time.Duration {
 	// The hold of a replica ends with its last unit of work, and h.To is the time recorded for that unit.
 	return func(h *index.Hold) time.Duration {
 		end := p.WorkBegan(h, h.To)
-		// However much the host stalls, output that is being read does not take a ttl to drain. So the last
-		// unit began after any unit that was recorded that much earlier.
+		// Stalls can move that estimate far back. But a backlog of output is assumed to be read within
+		// one ttl. So the last unit began no earlier than a unit that was recorded more than a ttl
+		// before it.
 		if n, _ := slices.BinarySearch(h.Units, h.To-p.TTL); n > 0 {
 			end = max(end, h.Units[n-1]-limits.WorkSlack)
 		}
@@ -245,11 +247,13 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 	return min(p.ServerFault(h), max(p.UnavoidableExpiry(h), h.Confirmed))
 }
 
-// serverFaultAtWork returns the time from which a server fault excuses a replica's hold h, or Never.
-// For example, the server loses the record of c0's lease, and rightly grants the lock to c1. c0 cannot
-// know that before its next renewal. But no renewal can succeed after that, so a replica that has a lease
-// must stop working within one ttl of the end of the fault. A replica that renews more rarely than that
-// must stop soon after its next renewal.
+// serverFaultAtWork returns the time from which a server fault excuses a replica's hold h, or
+// Never. For example, the server loses the record of c0's lease, and rightly grants the lock to c1.
+// c0 cannot know that before its next renewal.
+//
+// But that renewal must fail. So if the lock has a lease, the fault is an excuse only if h ends
+// within one ttl of the end of the fault. A replica that renews rarely gets longer: until soon
+// after its next renewal. The overlap must also follow the fault closely; see overlapFollowsFault.
 func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
 	notice := max(p.TTL, p.Profile.RenewEvery.D()+limits.ReplicaNotice(p.TTL))
 	first := index.Never
@@ -306,9 +310,9 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 	}
 
-	// A long stall of the host acts like a pause. But the history does not say which process a stall
-	// has stopped, so the replica must also have been silent. And its lease must have had the time to
-	// run out.
+	// A long stall of the host acts like a pause, with two more conditions. The replica's work must
+	// have a gap during the stall, because the history does not say which processes a stall has
+	// stopped. And the excuse begins only once the lease can have run out.
 	for _, stall := range p.StallsAtWork(h) {
 		if silent := silentFrom(p, h, stall); silent != index.Never && stopsInTime(p, h, stall.To) {
 			first = min(first, max(silent, p.ReplicaLapse(h.Client, stall, h.From)))
@@ -339,12 +343,12 @@ func stopsInTime(p *timeline.Pass, h *index.Hold, resumed time.Duration) bool {
 	return p.Running(resumed, h.To) <= p.TTL && p.Running(asked, h.To) <= limits.ReplicaNotice(p.TTL)
 }
 
-// silentFrom returns the start of the first gap in the work of h that overlaps the stall, and that is
-// long enough to cost a lease. It returns Never if there is no such gap. The replica then kept working
-// throughout, so the stall did not stop it.
+// silentFrom returns the start of the first gap in the work of h that overlaps the stall, and that
+// is long enough to cost a lease. It returns Never if there is no such gap, in which case the stall
+// is no excuse.
 //
-// Only a gap that ends within the last ttl of h counts. A replica that works is running, however much
-// the host seems to stall, and one ttl is enough for it to notice a loss.
+// A gap counts only if h ends within one ttl after it. A replica that works again is running, even
+// if the history records further stalls, and one ttl is enough for it to notice a loss.
 func silentFrom(p *timeline.Pass, h *index.Hold, stall index.Span) time.Duration {
 	previous := h.Acquire.From
 	for _, at := range h.Units {
@@ -410,8 +414,8 @@ func describeOverlap(p *timeline.Pass, overlap []*index.Hold) verdict.Symptom {
 	// Decide which replica is the stale holder, and which is its successor. Normally the replica that
 	// began to work first is the stale holder. But suppose that c0 gets the lock and is paused before
 	// its first unit of work. c1 takes over and works, and only then does c0 work. So swap the two if
-	// a fault hit the second replica before its hold began. Also swap them if the second replica is a
-	// former leader that came back only for a while.
+	// a fault hit the second replica before its hold began. Also swap them if the second replica had
+	// worked before the first took over, and now works again but stops before the first does.
 	stale, successor := overlap[0], overlap[1]
 	cameBack := successor.To < stale.To && successor.Acquire.From < stale.From &&
 		p.FirstKnownLease(successor.Client, successor.Acquire.From) != index.Never

@@ -75,8 +75,8 @@ func replaces(p *timeline.Pass, rival, h *index.Hold) bool {
 		return o.From > rival.From || o.To <= rival.From
 	})
 	// If they do, some holder has lost its permit, but the history does not say which. Assume that it
-	// was the holder of h if the lock renews its leases and a fault has hit that holder alone, because
-	// the fault may have stopped its renewals.
+	// was the holder of h if the lock renews its leases, and a fault has hit that holder but none of
+	// the others. The fault may have stopped its renewals.
 	hit := func(o *index.Hold) bool { return len(faultsOf(p, o, rival.From)) > 0 }
 	alone := hit(h) && !slices.ContainsFunc(others, func(o *index.Hold) bool { return o.Client != h.Client && hit(o) })
 	return alone && p.Profile.Renewed && conflict(p, ExcusingModel(p), others, timeline.OwnEnd) != nil
@@ -167,7 +167,8 @@ func workEndsWithLease(p *timeline.Pass) {
 	}
 }
 
-// reportLateWork reports that the last unit of work of h was done after the replica's lease had ended.
+// reportLateWork adds a symptom for the last unit of work of h, which the caller has found to be
+// later than the end of the replica's lease.
 func reportLateWork(p *timeline.Pass, h *index.Hold) {
 	ended, reason := leaseEnd(p, h.Client, h.To)
 	s := verdict.Symptom{Kind: verdict.LateWork, Note: "works without a lease", Client: h.Client, At: h.To}

@@ -89,8 +89,8 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
-	// Some libraries give a lease up as soon as one request has timed out. A short stall is enough
-	// for that, so set Timing if there was time for a timeout.
+	// Some libraries give a lease up as soon as one request has timed out, and a short unrecorded
+	// stall can cause that. So set Timing, unless the loss came too soon for any request to time out.
 	s.Timing = at-h.Acquire.From > limits.RequestHeadroom(p.RequestTimeout)
 	switch {
 	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
@@ -155,8 +155,8 @@ func leaseAsDeclared(p *timeline.Pass) {
 	}
 }
 
-// leaseIsPermanent is like leaseAsDeclared, for a lease that is declared never to expire: no other
-// client may ever get the lock of a holder that has crashed.
+// leaseIsPermanent is like leaseAsDeclared, for a lease that is declared never to expire. It checks
+// that no other client gets the lock of a crashed holder, unless something else may have freed it.
 func leaseIsPermanent(p *timeline.Pass) {
 	if p.Contract.Lease != history.Permanent {
 		return
@@ -188,8 +188,9 @@ func leaseIsPermanent(p *timeline.Pass) {
 	}
 }
 
-// restarted reports whether the client of h, which a crash has ended, had a new process before the given
-// time. That process starts when the injected crash ends, which may be long before its OpStart.
+// restarted reports whether the client of h had a new process before the given time. h must have
+// ended with a crash. The new process starts as soon as the injected crash ends. Its OpStart or its
+// first acquire may come much later, so any of these three events counts.
 func restarted(p *timeline.Pass, h *index.Hold, before time.Duration) bool {
 	for _, e := range p.Index.Events[h.Ended:] {
 		if e.Time() >= before {

@@ -6,9 +6,12 @@ package safety
 //   - Two holds that exclude each other came in the order in which their clients held the lock.
 //   - A grant that had returned before another was requested came first.
 //
-// The first kind is used for every lock that reports tokens, because a resource that compares tokens
-// relies on it. The promise Tokens adds the second kind, which also covers readers, semaphores, and
-// grants whose lease had already ended when the acquire returned.
+// The first kind is used for every lock that reports tokens, because a resource that compares
+// tokens relies on it. The promise Tokens adds the second kind, which also covers readers,
+// semaphores, and grants whose lease had already ended when the acquire returned.
+//
+// A server fault may reset the tokens. So such faults, which package index calls tampering, divide
+// the history of a lock into epochs. Tokens must rise only within an epoch.
 //
 // The order of two replies is no evidence by itself. For example, two threads of c0 acquire at once, and
 // share the lock. The store grants the tokens 1 and 2, and either reply may arrive first.
@@ -52,7 +55,8 @@ func tokensRise(p *timeline.Pass) {
 	summarizeTokens(p)
 }
 
-// summarizeTokens sets the result that token-order has if there is no symptom.
+// summarizeTokens sets the result that token-order has if there is no symptom. It also adds an
+// undecided symptom if the lock promises tokens, but none of its grants has one.
 func summarizeTokens(p *timeline.Pass) {
 	grants := p.Index.Grants
 	unknown := p.Tally[index.ExemptNotMeasured] // the number of grants without a token
@@ -103,9 +107,9 @@ func comparableTokens(p *timeline.Pass, l *index.Lock) [][]*index.Grant {
 	return epochs
 }
 
-// misordered returns a symptom for each of the grants whose token is out of order. It sorts the grants
-// by token, and compares each grant with those that precede it in that order. If the last argument is
-// false, the only evidence that counts is the order of the holds.
+// misordered returns a symptom for each of the grants whose token is out of order. It sorts the
+// grants by token, and compares each grant with those that precede it in that order. The argument
+// "promised" says whether to use both kinds of evidence, or only the order of the holds.
 func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found []verdict.Symptom) {
 	slices.SortStableFunc(grants, func(a, b *index.Grant) int { return cmp.Compare(a.Token, b.Token) })
 	// begins[i] is the earliest start of a hold of grants[i:].
@@ -115,8 +119,8 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 	}
 	// The loop below visits each grant g in that order, and keeps these variables up to date.
 	var latest *index.Grant // of the grants with a smaller token than g, the last to be requested
-	var writer *index.Grant // of the writers that precede g, the one with the greatest token
-	var rivals []fenced     // of the holds that precede g, those that may contradict g or a later grant
+	var writer *index.Grant // of the writers visited so far, the one with the greatest token
+	var rivals []fenced     // of the holds visited so far, those that may still cause a contradiction
 	equal := 0              // the index of the first grant that has the same token as g
 	for i, g := range grants {
 		for ; grants[equal].Token < g.Token; equal++ {
@@ -128,11 +132,13 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 		if promised {
 			s = againstCalls(g, latest, writer, grants[equal:i])
 		}
-		// The holds of a semaphore have no order. Nor has a hold on which its client never relied.
+		// The holds of a semaphore may overlap, so they show no order. Nor does a hold whose lease had
+		// already ended when it was granted.
 		if p.Permits() == 1 && !g.Holds[0].ExpiredWhenGranted() {
 			rivals = slices.DeleteFunc(rivals, func(o fenced) bool { return o.Token < g.Token && o.over < begins[i] })
 			h := newFenced(p, g)
-			// A stale holder that is not fenced off says more than the order of two calls does.
+			// If both kinds of evidence give a symptom, prefer a StaleToken, because it shows the harm: a
+			// resource would accept a stale holder.
 			if other := againstHolds(p, h, rivals); other != nil && (s == nil || other.Kind == verdict.StaleToken) {
 				s = other
 			}
@@ -148,7 +154,7 @@ func misordered(p *timeline.Pass, grants []*index.Grant, promised bool) (found [
 	return found
 }
 
-// A fenced is the part of a hold in which the holder used the token of its grant.
+// The type "fenced" is the part of a hold in which the holder used the token of its grant.
 type fenced struct {
 	*index.Hold
 	// over is the earliest time at which the lease may have ended without a bug in the lock.
@@ -163,8 +169,9 @@ func newFenced(p *timeline.Pass, g *index.Grant) fenced {
 	return fenced{h, max(h.Acquire.From, ExcusedEnd(p)(h))}
 }
 
-// againstHolds returns a symptom if one of the rivals, whose tokens are no greater than that of h,
-// cannot have had the lock before h. Otherwise it returns nil.
+// againstHolds returns a symptom if h and one of the rivals contradict their tokens (see
+// contradicts), and otherwise nil. The rivals must be holds whose tokens are no greater than that
+// of h.
 func againstHolds(p *timeline.Pass, h fenced, rivals []fenced) *verdict.Symptom {
 	i := slices.IndexFunc(rivals, func(o fenced) bool { return contradicts(p, o, h) })
 	if i < 0 {
@@ -191,9 +198,10 @@ func againstHolds(p *timeline.Pass, h fenced, rivals []fenced) *verdict.Symptom 
 	return s
 }
 
-// contradicts reports whether two holds contradict their tokens. The token of the hold "lower" must be
-// no greater than that of the hold "higher". Two holds of which neither can have come first are left
-// to MutualExclusion.
+// contradicts reports whether the order of two holds contradicts their tokens. Normally that means
+// that the hold "higher" must have come first, or that two clients had the same token. The token of
+// "lower" must be no greater than that of "higher". If the holds overlap without an excuse, neither
+// can have come first, and MutualExclusion reports them instead.
 func contradicts(p *timeline.Pass, lower, higher fenced) bool {
 	sameClient := lower.Client == higher.Client
 	inOrder := lower.over <= higher.From
@@ -211,8 +219,9 @@ func contradicts(p *timeline.Pass, lower, higher fenced) bool {
 	return reversed && !inOrder
 }
 
-// againstCalls returns a symptom if the token of g breaks one of the three rules below, and otherwise
-// nil. The other arguments are described in misordered. The grants "twins" have the same token as g.
+// againstCalls returns a symptom if the token of g breaks one of the three rules below, and
+// otherwise nil. The arguments "latest" and "writer" are the variables of those names in
+// misordered. The grants "twins" have the same token as g.
 //
 //   - If one grant had returned before a second was requested, the second does not have a smaller
 //     token.

@@ -15,11 +15,12 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// A cause is something that happened to one replica, and that can make a correct queue repeat a task
-// once. A fault of the server is a separate cause at each replica. Exactly one of the first three
-// fields is set.
+// A cause is something that happened to one replica, and that can make a correct queue repeat a
+// task once. A fault of the server is a separate cause at each replica. A cause is a fault, the end
+// of a process, or a stall, so only one of the first three fields is set. Equal values are the same
+// cause.
 type cause struct {
-	// fault is a fault after which the process goes on.
+	// fault is a fault that the process survives, such as a pause.
 	fault *timeline.Fault
 	// ended is a process that was killed, was told to stop, or failed.
 	ended *worklog.Process
@@ -27,7 +28,8 @@ type cause struct {
 	stalledFrom time.Duration
 	// client is the replica.
 	client int
-	// redelivered is when the server gave the task to the replica once more during the fault, or 0.
+	// redelivered is when the server gave the task to the replica again during the fault, or 0. It
+	// makes each such delivery a cause of its own; see redeliveries.
 	redelivered time.Duration
 }
 
@@ -53,8 +55,9 @@ func interruptions(p *timeline.Pass, has possession) (causes []cause) {
 	return causes
 }
 
-// hinders reports whether f can keep a process that lives on from reaching the server in time. A
-// wrong clock cannot. Nor can a delay so brief that the replica can still renew its claims.
+// hinders reports whether f can keep a process from reaching the server in time, without ending the
+// process. A wrong clock cannot. Nor can a delay so brief that the replica can still renew its
+// claims.
 func hinders(p *timeline.Pass, f timeline.Fault) bool {
 	brief := f.Impact() == faulttable.Delays && p.IsBrief(f)
 	return !brief && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
@@ -65,9 +68,9 @@ func hinders(p *timeline.Pass, f timeline.Fault) bool {
 func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 	if isolates(f) && f.From < has.From && has.needed < f.To && has.began {
 		// The process began the task without a claim, which the fault does not excuse. For example, c0
-		// is cut off from the server, and much later, while still cut off, it begins the task. c0 cannot
-		// have claimed the task during the fault. Nor can it have done so before the fault, because
-		// has.From is the earliest possible time of the claim.
+		// is cut off from the server, and much later, while still cut off, it begins the task. c0
+		// cannot have claimed the task during the fault. Nor can it have done so before the fault,
+		// because the fault began before has.From, the earliest possible time of the claim.
 		return false
 	}
 	from := has.From
@@ -81,8 +84,8 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 	return f.Overlaps(from, has.To)
 }
 
-// stalled reports whether the host stalled during the possession for so long that the process may have
-// missed a renewal or a reply. Stalls outside the possession do not add to that time.
+// stalled reports whether the host stalled during the possession for so long that the process may
+// have missed a renewal or a reply. Only the stalled time between has.leased and has.To counts.
 func stalled(p *timeline.Pass, has possession) bool {
 	during := *p
 	during.Stalls = nil
@@ -94,8 +97,8 @@ func stalled(p *timeline.Pass, has possession) bool {
 	return len(during.LongStalls()) > 0
 }
 
-// explainedRepeats returns how many of the given attempts at the task t can be repetitions that a fault
-// or a stall has caused. There must be at least two attempts.
+// explainedRepeats returns how many repetitions of the task t the faults and stalls can explain,
+// given the attempts at t so far. There must be at least two attempts.
 //
 // Each repetition needs an interrupted attempt of its own, and a cause of its own. For example, c0's
 // acknowledgment is lost, and both c1 and c2 run the task again. Only one of them is explained.
@@ -103,9 +106,10 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 	last := len(runs) - 1
 	causes := make([][]cause, len(runs))
 	for i, r := range runs {
-		// An interruption explains another attempt only if it came before that attempt began. That is
-		// possible even for the last attempt: c0 claims the task and is paused, c1 runs the task, and
-		// then c0 resumes and runs it too.
+		// An interruption of r explains a repetition only if it came before the other attempt began.
+		// Normally the other attempt is the last one. But the last attempt may itself be the
+		// interrupted one: c0 claims the task and is paused, c1 runs the task, and then c0 resumes and
+		// runs it too.
 		other := runs[last].From
 		if i == last {
 			other = runs[last-1].From
@@ -122,8 +126,9 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
 		}
 	}
-	// A process may also take an interrupted task only to return it to the queue. If that process is
-	// interrupted in turn, the task may be returned twice.
+	// A process may also claim an interrupted task only to return it to the queue. If that process is
+	// interrupted in turn, the task may be returned twice. So such a claim counts like an attempt,
+	// and so does each redelivery below.
 	for _, c := range log.Claims(t.ID) {
 		if runs[0].From < c.At && isPending(runs, c.At) {
 			causes = append(causes, interruptions(p, possessionFrom(p, c, runs[last].From)))
@@ -137,8 +142,8 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 	return countPairs(causes)
 }
 
-// isPending reports whether, at the given time, none of the attempts had been acknowledged and the last
-// was still to begin.
+// isPending reports whether the server could still hand the task out at the given time: none of the
+// attempts had been acknowledged, and the last of them had not yet begun.
 func isPending(runs []*worklog.TaskRun, at time.Duration) bool {
 	acknowledged := func(r *worklog.TaskRun) bool { return 0 < r.Acknowledged && r.Acknowledged < at }
 	return at < runs[len(runs)-1].From && !slices.ContainsFunc(runs, acknowledged)
@@ -171,8 +176,9 @@ func redeliveries(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) (caus
 	return causes
 }
 
-// countPairs returns the greatest number of attempts that can each be given a different one of their
-// causes. causes[i] lists the causes of attempt i.
+// countPairs pairs attempts with their causes, and returns the greatest possible number of pairs.
+// No attempt and no cause may be in two pairs. causes[i] lists the causes of attempt i. This is a
+// maximum matching in a bipartite graph.
 func countPairs(causes [][]cause) (pairs int) {
 	owner := map[cause]int{} // the attempt to which each cause has been given
 	// "give" finds a cause for an attempt. If all are taken, it asks their owners to find another.

@@ -14,13 +14,14 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 )
 
-// A possession is the longest time in which one process can have had one task. Only what happens to
-// the process in that time can excuse the repetition or the loss of the task.
+// A possession is the time in which one process may have had one task, from the earliest possible
+// claim to the latest possible acknowledgment. A fault or stall normally excuses the repetition or
+// the loss of the task only if it hit the process in that time.
 type possession struct {
 	index.Span
 	process *worklog.Process
-	// leased is the earliest time from which the task's lease is taken to count. If the claim is
-	// not in the history, see limits.TaskLead.
+	// leased is the earliest time at which the lease of the task is assumed to have begun. It may be
+	// later than From; see possessionOf.
 	leased time.Duration
 	// began reports that the process began the task.
 	began bool
@@ -35,9 +36,9 @@ func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *wo
 	has := possession{process: r.Process, began: true, needed: r.From, acknowledged: r.Acknowledged > 0}
 	if r.Claimed > 0 {
 		has.From = earlier(p, r.Process, r.Claimed, limits.StepSlack)
-		// The lease counts from the claim itself, without the slack, because the length that is assumed
-		// for a lease already has a wide margin. Only a stall or a fault that held the reply up makes
-		// the lease older.
+		// The lease counts from the recorded claim, without StepSlack, because the checker already
+		// assumes a very short lease (limits.ShortestRenewedLease). It counts from an earlier time only
+		// if a stall or a fault may have held up the claim, and so has moved has.From further back.
 		has.leased = min(r.Claimed, has.From+limits.StepSlack)
 	} else {
 		has.From = earlier(p, r.Process, r.From, limits.TaskMargin(&p.Params))
@@ -84,8 +85,9 @@ func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, un
 		}
 	default:
 		// Any replica may have taken the task unseen. For example, the server hands the task to c0 and
-		// removes it from the queue, but the connection breaks before the reply is sent. That can happen
-		// only until the task's turn has come, since idle replicas do not leave a task in the queue.
+		// removes it from the queue, but the connection breaks before the reply is sent. Idle replicas
+		// do not leave a task in the queue, so that can have happened only until soon after the task's
+		// turn. Its turn comes, at the latest, when the other waiting tasks have all run.
 		turn := log.QueueEmpty(t.Known) + p.Profile.Work.Tasks.Length.D()
 		for _, process := range log.Processes {
 			unseen := worklog.Claim{Process: process, At: t.Known}
@@ -123,9 +125,9 @@ func earlier(p *timeline.Pass, process *worklog.Process, at, d time.Duration) ti
 	return max(from, process.From)
 }
 
-// assumptions returns the end of a sentence which says what was assumed about the task t, because
-// the history lacks a claim or the acknowledgments. It returns "" if nothing was assumed, or if nothing
-// had happened by the given time that could excuse anything.
+// assumptions returns a clause for the message about the task t. The clause says what the checker
+// has assumed because the history lacks a claim or the acknowledgments. The result is "" if nothing
+// was assumed. It is also "" if no fault had begun and no process had failed by the given time.
 func assumptions(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, at time.Duration) string {
 	faulted := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.From <= at })
 	failed := slices.ContainsFunc(log.Processes, func(o *worklog.Process) bool { return o.Failed && o.To <= at })

@@ -53,7 +53,9 @@ func (p *Pass) UnavoidableExpiry(h *index.Hold) time.Duration {
 // lease. The estimate is never before the acquire began.
 func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	if k := p.lastRenewal(h); k != nil {
-		// A program reports its renewals, and a stall just before the report may have delayed it.
+		// The lease counts from its last renewal. A program reports its renewals itself, so a stall
+		// just before the report may have delayed the recorded time. "delay" is the length of such
+		// stalls.
 		delay := k.From - limits.WorkSlack - before(p.recorded, k.From, limits.WorkSlack)
 		return max(h.Acquire.From, k.From-delay)
 	}
@@ -73,8 +75,9 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
 		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
-		// A wrong clock holds up no reply. Nor does a fault that ended long before the grant: a lease
-		// that was taken during that fault would have expired since.
+		// Decide whether f may have held up the reply that granted h. A wrong clock or a crash cannot
+		// have. Nor can a fault that ended more than p.Period before the grant, because a lease that
+		// was taken during that fault would have expired since.
 		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-p.Period), h.Acquire.To)
 		ofClock := f.Impact() == faulttable.Skews || f.Effect == fault.StoreClock
 		holdsUp := recent && !ofClock && f.Impact() != faulttable.Kills && !p.recoveredBy(h, f, start)
@@ -90,8 +93,10 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 		}
 	}
 	slack := limits.LeaseStartSlack(p.Lease)
-	// A random run records which request took the lease. The client may have computed the end of the
-	// lease a little earlier, and may then have been paused before it sent that request.
+	// The lease may count from a little before the estimate; see limits.LeaseStartSlack. A random run
+	// may also record when the request that took the lease was sent (leaseFrom), which gives another
+	// bound. That bound gets the same slack, because the client may have computed the end of its
+	// lease before it sent the request. The client's pauses do not count toward that slack.
 	stopped := Union(slices.Concat(p.Stalls, p.Pauses(h.Client)))
 	return max(h.Acquire.From, before(host.recorded, start, slack), before(stopped, leaseFrom(h), slack))
 }
@@ -104,9 +109,12 @@ func leaseFrom(h *index.Hold) time.Duration {
 	return 0
 }
 
-// recoveredBy reports whether a reply that f held up during the acquire of h would have arrived
-// before the given time. It is a guess for a history that says nothing about requests. For example,
-// c0 waits for the lock, is cut off for 1ms, and is granted the lock 9s later. That lease is new.
+// recoveredBy reports whether the client of h had recovered from f by the given time, so that any
+// reply which f held up would have arrived. For example, c0 waits for the lock, is cut off for 1ms,
+// and is granted the lock 9s later. The fault cannot have delayed that grant, so the lease is new.
+//
+// This is only a guess. So recoveredBy returns false if the history has better evidence: the
+// requests, or the time at which the lease was taken.
 func (p *Pass) recoveredBy(h *index.Hold, f Fault, at time.Duration) bool {
 	if len(p.requests) > 0 || leaseFrom(h) > 0 || f.To >= at {
 		return false
@@ -133,8 +141,9 @@ func (p *Pass) stallsOfReply(h *index.Hold) *Pass {
 	return p.withoutStallsBefore(before(p.Stalls, released, p.RequestTimeout))
 }
 
-// lastRenewal returns the last successful call that is known to have extended the lease of h, or nil.
-// The lease counts from that call.
+// lastRenewal returns the renewal from which the lease of h counts, or nil. That is the last
+// successful manual renewal (OpExtend), if there is one. Otherwise it is the last OpRenew that is
+// known to have extended this lease.
 func (t *Timeline) lastRenewal(h *index.Hold) *index.Call {
 	g := h.Grant
 	if len(g.Calls) == 0 {
@@ -217,11 +226,11 @@ func (p *Pass) ServerFault(h *index.Hold) time.Duration {
 	if len(g.Lock.Tampered) == 0 {
 		return index.Never
 	}
-	// What happened before the lease began, or before its last renewal, cannot have ended it. But the
-	// lease may have begun, and have been destroyed, before the client learned of the grant. The result
-	// is then before the start of h.
+	// A fault from before the lease began cannot have ended it, and neither can a change of the
+	// record from before the last renewal. But the lease may have begun, and have been destroyed,
+	// before the client learned of the grant. The result is then before the start of h.
 	start := p.LeaseStart(h)
-	if p.TTL == 0 { // the margins of that estimate are parts of the ttl
+	if p.TTL == 0 { // LeaseStart has no margins then, because they are fractions of the ttl
 		start = g.Extended
 	}
 	first := index.Never
@@ -242,18 +251,20 @@ func (p *Pass) ServerFault(h *index.Hold) time.Duration {
 	return first
 }
 
-// shortenedExpiry returns the earliest time at which the lease of h may have expired if the server's
-// clock was wrong by the given amount, or Never. A wrong clock takes no more than that off a lease.
+// shortenedExpiry returns the earliest time at which the lease of h may have expired if the
+// server's clock was wrong by the amount "shift", or Never. Such a clock can shorten a lease by at
+// most that amount.
 func (p *Pass) shortenedExpiry(h *index.Hold, shift time.Duration) time.Duration {
 	timing := p.timingOf(h.Client)
 	switch {
 	case p.Profile.Renewed && shift < timing.Brief:
-		// Like a brief fault, the error leaves a holder time to renew, unless something else prevents that.
+		// The shift is so small that the holder still renews in time. So the lease can expire only if
+		// something else kept the holder from renewing.
 		if expiry := p.missedRenewal(h); expiry != index.Never {
 			return expiry - shift
 		}
 		return index.Never
-	case p.Profile.Renewed && p.Profile.Session: // the session may have been about to be renewed
+	case p.Profile.Renewed && p.Profile.Session: // the session may have had little time left
 		return 0
 	}
 	return p.LeaseStart(h) + timing.ShortestLease - shift

@@ -17,7 +17,8 @@ import (
 // which it was active.
 type Fault struct {
 	// Span is the time in which the fault was active. A crash lasts until the client's new process
-	// has started. To is Never if the fault outlasted the history.
+	// has started, and added latency until the last delayed message has arrived. To is Never if the
+	// fault outlasted the history.
 	index.Span
 	fault.Fault
 	// Began and Ended are the positions of the events at which the fault began and ended. Ended is -1
@@ -69,7 +70,8 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 	switch {
 	case injected == nil:
 	case addsLatency(*injected) && 2*latencyOf(*injected) < limits.RequestHeadroom(t.RequestTimeout):
-		// Every request still gets its reply in time, however long the fault lasts. So it explains nothing.
+		// Leave out latency that is too low to make a request time out, even if it delays both the
+		// request and the reply. Such a fault excuses nothing, however long it lasts.
 	case begins:
 		t.Faults = append(t.Faults, Fault{open, *injected, event, -1})
 	default: // e ends a fault
@@ -202,10 +204,12 @@ func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
-// faultsAsFelt is like t.Faults, but replaces each fault that picks requests by chance with the times
-// at which it hit the client. For example, a fault that loses one request in a thousand does nothing
-// to most leases, however long it is active. Each hit is taken to last for the given time longer, but
-// not beyond the fault.
+// faultsAsFelt returns t.Faults, narrowed to what the client felt of them. That matters only in a
+// random run, for a fault that picks the client's requests by chance. Such a fault is replaced by
+// one copy for each span in which it hit the client. For example, a fault that loses one request in
+// a thousand does nothing to most leases, however long it is active.
+//
+// Each hit is extended by the duration "longer", but not beyond the end of the fault.
 func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) {
 	for _, f := range t.Faults {
 		if t.IsProbe() || f.Chance == 0 || f.Chance == faulttable.Certain || !f.Hits(client) {
@@ -259,7 +263,7 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	// faults that take the server down. Each of them is an interruption by itself, and may cost the
 	// lease from its first instant.
 	outages := slices.Concat(p.LongStalls(), p.ServerStalls)
-	// A hit may cost the client more than the one request, because the client may be slow to try again.
+	// Extend each hit of a fault by one ttl, because the client may be slow to repeat the request.
 	for _, f := range p.faultsAsFelt(client, p.TTL) {
 		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)

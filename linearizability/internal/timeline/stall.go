@@ -19,12 +19,13 @@ import (
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
-// Since returns a pass that supposes no unrecorded stall before the given time. The recorded stalls
-// remain. The result is only for questions about stalls, and must not be used to report a symptom.
+// Since returns a pass like p, but without the parts of the supposed stalls that lie before the
+// given time. The recorded stalls remain. Do not report a symptom to the result, because it may be
+// a copy of p.
 //
-// A rule uses Since to keep a supposed stall from reaching back before the lease in question. For
-// example, c1 is granted the lock 1ms after c0. The lease of c0 could have run out by then only if
-// it was nearly over when it was granted, and nothing in the history suggests that.
+// A rule uses Since so that a supposed stall does not begin before the lease that it is to explain.
+// For example, c1 is granted the lock 1ms after c0. A stall could explain that only if the lease of
+// c0 was nearly over when c0 got it, and nothing in the history suggests that.
 func (p *Pass) Since(from time.Duration) *Pass {
 	if len(p.supposed) == 0 {
 		return p
@@ -38,8 +39,8 @@ func (p *Pass) Since(from time.Duration) *Pass {
 	return p.withStalls(p.recorded, later)
 }
 
-// withoutStallsBefore returns a pass that ignores the recorded stalls which ended before the given
-// time. As with Since, the result is only for questions about stalls.
+// withoutStallsBefore returns a pass like p, but without the recorded stalls of the host that ended
+// before the given time. The supposed stalls remain. As with Since, do not report a symptom to it.
 func (p *Pass) withoutStallsBefore(from time.Duration) *Pass {
 	n := sort.Search(len(p.recorded), func(i int) bool { return p.recorded[i].To >= from })
 	if n == 0 {
@@ -58,9 +59,9 @@ func (p *Pass) withStalls(recorded, supposed []index.Span) *Pass {
 	return &other
 }
 
-// ExposedFrom returns the time from which a stall can harm the lease of h, which is the hold of a
-// library. That is the start of the acquire, unless the lease ends with a session, which is older than
-// any acquire.
+// ExposedFrom returns the time from which a stall can harm the lease of h, which must not be the
+// hold of a replica. Normally that is the start of the acquire. If leases end with a session, it is
+// the start of the run, because the session is older than the acquire.
 func (t *Timeline) ExposedFrom(h *index.Hold) time.Duration {
 	if t.Profile.Session {
 		return 0
@@ -68,17 +69,22 @@ func (t *Timeline) ExposedFrom(h *index.Hold) time.Duration {
 	return h.Acquire.From
 }
 
-// StallsAtWork returns the long stalls that may have hit the replica of h while it had the lease behind
-// h. A stall that ended long before the work began is not among them, because that work rests on a newer
-// lease. Nor is a stall that ended before the replica first asked for the lock.
+// StallsAtWork returns the long stalls (see LongStalls) that may have cost a replica the lease
+// under which it worked in h. It leaves out the stalls that began after h, and those that ended:
+//
+//   - before the replica's last unit of work before h, or before its process started;
+//   - before the replica first asked for the lock;
+//   - more than limits.FirstUnit before h began, because the replica has since had to take or check
+//     its lease.
 func (p *Pass) StallsAtWork(h *index.Hold) []index.Span {
 	checked := max(h.Acquire.From, p.firstPossibleLease(h.Client, h.From), before(p.recorded, h.From, limits.FirstUnit(p.Profile.Work)))
 	all := p.Since(p.FirstKnownLease(h.Client, h.From)).withoutStallsBefore(checked).LongStalls()
 	return slices.DeleteFunc(all, func(s index.Span) bool { return !s.Overlaps(checked, h.To) })
 }
 
-// before returns the time from which a client has run for the duration d by the time "at", given
-// stalls that are disjoint and in order.
+// before returns the time that lies the duration d before the time "at", not counting the given
+// stalls. For example, 2s before 10s is 5s if there was a stall from 6s to 9s. The stalls must be
+// disjoint and in order.
 func before(stalls []index.Span, at, d time.Duration) time.Duration {
 	from := at - d
 	for _, s := range slices.Backward(stalls) {
@@ -96,8 +102,9 @@ func (p *Pass) StalledLong(from, to time.Duration) bool {
 }
 
 // MayExpireInStall reports whether a stall may have let a lease run out by the time "at". The lease
-// is known to have been taken or renewed at the time "renewed", and lasts for the given length. The
-// whole length must have passed, because a stall does not make a lease shorter.
+// was taken or renewed at the time "renewed", and lasts for the given length. Two things are
+// needed: a stall since then (see StalledLong), and enough time. A stall can keep a holder from
+// renewing, but cannot make the lease end before its length has passed.
 func (p *Pass) MayExpireInStall(renewed, length, at time.Duration) bool {
 	return at-renewed >= length && p.Since(renewed).withoutStallsBefore(renewed).StalledLong(renewed, at)
 }
@@ -110,24 +117,28 @@ func (p *Pass) WorkBegan(h *index.Hold, recorded time.Duration) time.Duration {
 		return before(p.recorded, recorded, limits.WorkSlack)
 	}
 	began := before(p.recorded, recorded, limits.WorkSlack+limits.UnrecordedReadDelay)
-	// A stall of the replica alone shows only as a gap in its work. The unit after the gap may have begun
-	// when it was due. A gap that is long enough to cost a lease is judged by that lease instead; see
-	// StallsAtWork.
+	// A supposed stall covers the unit, and may have stopped only this replica. Such a stall shows as
+	// a gap in the replica's work. The unit after the gap may then have begun at its usual time, one
+	// interval after the previous unit. This does not apply to a gap that is long enough to cost a
+	// lease. For such a gap, the question is whether the lease ran out; see StallsAtWork.
 	if n, _ := slices.BinarySearch(h.Units, recorded); n > 0 && recorded-h.Units[n-1] < limits.LongStall(p.TTL) {
 		began = min(began, h.Units[n-1]+p.Profile.Work.Every.D()-limits.WorkSlack)
 	}
 	return began
 }
 
-// ReplicasHaveLease reports whether there is any sign that the lock of an application has a lease: the
-// length of the lease is declared or stated in requests, or the leader was seen to renew it.
+// ReplicasHaveLease reports whether there is any sign that the lock of an application has a lease.
+// One sign is a kind of lease in the contract, which the workload also sets if the requests state a
+// lease. The other is that the leader was seen to send requests at regular intervals, which may be
+// renewals.
 func (t *Timeline) ReplicasHaveLease() bool {
 	return t.Contract.Lease != "" || t.Profile.RenewEvery > 0
 }
 
-// FirstKnownLease returns the time from which the replica's process that runs at the given time is
-// known to have had the lock. That is the process's last request before its first work, or the time
-// of that work if there is no such request. The result is Never if the process has not worked.
+// FirstKnownLease returns the time from which a replica is known to have had the lock. It considers
+// only the process that runs at the given time. The result is the time of the process's last
+// request before its first work or task, or of that work or task if there is no such request. It is
+// Never if the process had neither worked nor begun a task by the given time.
 func (t *Timeline) FirstKnownLease(client int, at time.Duration) time.Duration {
 	start := t.LastEvent(client, at, history.OpStart)
 	known := index.Never
@@ -145,9 +156,10 @@ func (t *Timeline) FirstKnownLease(client int, at time.Duration) time.Duration {
 	return index.Never
 }
 
-// firstPossibleLease returns the time before which the replica's process that runs at the given time
-// cannot have had the lock. That is the process's first request. It is the start of the process if no
-// request precedes the first work, because the requests for the lock are then not recorded.
+// firstPossibleLease returns the earliest time at which a replica can have had the lock. It
+// considers only the process that runs at the given time. The result is the time of the process's
+// first request. If no request is recorded before the first work, and by the given time, it is the
+// start of the process, because the requests for the lock may not be visible.
 func (t *Timeline) firstPossibleLease(client int, at time.Duration) time.Duration {
 	start := t.LastEvent(client, at, history.OpStart)
 	for _, e := range t.Index.Events[start+1:] {
@@ -171,18 +183,20 @@ func (p *Pass) ReplicaMayLapse(client int, at time.Duration) bool {
 	return slices.ContainsFunc(stalls, func(s index.Span) bool { return p.ReplicaLapse(client, s, at) <= at })
 }
 
-// ReplicaLapse returns the earliest time at which the given stall may have let the lease of a replica
-// run out. The last argument selects the replica's process, which is the one that runs at that time.
+// ReplicaLapse returns the earliest time at which the given stall may have let the lease of a
+// replica run out. Such an end of a lease is called a lapse. The last argument selects the
+// replica's process, which is the one that runs at that time.
 func (t *Timeline) ReplicaLapse(client int, stall index.Span, at time.Duration) time.Duration {
-	// Whatever its length, a lease has some time to spare when its holder begins to work.
+	// Even a lease of unknown length is assumed to last for limits.LongStall. Count that from when
+	// the process is known to have had the lock, or from the stall if that began earlier.
 	started := t.firstPossibleLease(client, at)
 	lapse := max(started, min(stall.From, t.FirstKnownLease(client, at))) + limits.LongStall(t.TTL)
 	if t.Contract.Lease == history.Renewed { // the length is known
 		lapse = max(lapse, started+limits.ShortestFixedLease(t.TTL))
 	}
-	// A request that states a lease has renewed that lease, if it reached the server in time. A later
-	// request proves nothing, because the server may have refused it. Nor does a request that states
-	// no lease, because it may have been a read.
+	// A request that states a lease has renewed the lease, if it came before the lapse or before the
+	// stall. A later request proves nothing, because the server may have refused it. Nor does a
+	// request that states no lease, because it may have been a read.
 	for _, q := range t.requests[client] {
 		if q.TTL > 0 && started <= q.Time() && q.Time() <= max(lapse, stall.From) {
 			lapse = max(lapse, q.Time()+limits.ShortestFixedLease(min(q.TTL, t.TTL)))
@@ -199,13 +213,13 @@ const (
 	UnknownError ErrorKind = iota
 	// TimeoutError means that something took too long, or that a lease, session or connection ended.
 	TimeoutError
-	// ServerError means that the server has rejected a request for what the request asked, which it
-	// would have done at any speed. A stall can cause that only by ending a lease.
+	// ServerError means that the server has rejected a request for a reason other than time, such as
+	// a duplicate key. A stall can cause that only indirectly, for example by ending a lease.
 	ServerError
 )
 
-// These are the only words on which a verdict depends. They decide only whether a stall can explain
-// an error, and never make a run pass.
+// These patterns classify the text of an error. They are used only to decide whether a stall can
+// explain the error. A match never makes a run pass, because what a stall explains is undecided.
 var (
 	timeoutWords = regexp.MustCompile(`(?i)timed?[ _-]?out|\bin time\b|deadline|expire|status 124`)
 	serverWords  = regexp.MustCompile(`(?i)deadlock|duplicate (key|entry|column)|unique ?(constraint|violation)|` +

@@ -16,8 +16,11 @@
 // the server did not run. A fault has healed when it has ended.
 //
 // An excuse is a fault or stall because of which even a correct lock may fail. For example, a long
-// pause of the holder excuses the loss of its lease. The code stores an excuse as the time
-// from which it applies.
+// pause of the holder excuses the loss of its lease. The code stores an excuse as the time from
+// which it applies.
+//
+// Not every stall is recorded. To see whether an unrecorded stall could explain a symptom, the
+// checker makes one up and applies the rule again. Such a stall is called supposed.
 //
 // The time limits are fields of [limits.Timing], which a Timeline embeds. For example, the field
 // Expiry is how long a takeover may need. The field Brief is the length below which a fault should
@@ -55,9 +58,9 @@ type Timeline struct {
 	Holds [][]*index.Hold
 	// Calls has the calls that a script can make. It leaves out inspects and background renewals.
 	Calls []*index.Call
-	// Faults has the faults of the run. If the subject is a library, the crash of a client (OpCrash)
-	// is in this list. The crash of a replica is not, because the history records it as an exit
-	// (OpExit).
+	// Faults has the faults of the run, except for latency that is too low to make a request time
+	// out. If the subject is a library, the crash of a client (OpCrash) is in this list. The crash of
+	// a replica is not, because the history records it as an exit (OpExit).
 	Faults []Fault
 
 	// sessionGuessed means that Profile.Session is set only because nothing rules a session out.
@@ -65,14 +68,15 @@ type Timeline struct {
 	// requests has, for each client, the events that record its requests to the server. It is empty
 	// for a random run, which does not record them.
 	requests map[int][]*history.Event
-	// hits has, for each client, the times in which a fault by chance may have hit one of its requests.
+	// hits has, for each client, the spans of the requests and renewals that may have been hit by a
+	// fault which picks requests by chance. See faultsAsFelt.
 	hits map[int][]index.Span
 	// serverStalls are the times in which the server answered nobody, although no fault was active.
 	serverStalls []index.Span
 }
 
 // New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
-// is never nil: a random run gets the profile that its events show.
+// is never nil. A random run gets a profile that is derived from its header and its events.
 func New(x *index.Index, p history.Params) *Timeline {
 	t := &Timeline{Params: p, Index: x}
 	t.End = x.End
@@ -98,14 +102,17 @@ func New(x *index.Index, p history.Params) *Timeline {
 	return t
 }
 
-// observedProfile returns the profile of the lock in a random run. Nothing is measured before such a
-// run, so the profile has no times. It has what the header and the events show of the lock's nature.
+// observedProfile returns the profile of the lock in a random run. Nothing is measured before such
+// a run, so the profile has no durations. It says only what kind of lock the header and the events
+// show, such as whether the lock has a deadline.
 func observedProfile(p *history.Params, h history.Events) *history.Profile {
-	// An answer of 1ns means that a lease is valid, but does not know for how long.
+	// An expiry shows that the lock has a deadline, and so does an answer that says how long a lease
+	// has left. The answer 1ns does not, because it stands for "valid for an unknown time".
 	showsDeadline := func(e history.Event) bool { return e.Op == history.OpExpire || e.Op == history.OpAsk && e.TTL > 1 }
 	m := history.Profile{Deadline: slices.ContainsFunc(h, showsDeadline)}
-	// An expiry can excuse a holder that has no deadline. If the lock can signal a loss, that excuse
-	// must not last, even if the lock does not declare its signal.
+	// Without a deadline, an expiry may excuse an overlap, however long the holder goes on. But a
+	// lock that has a loss signal must send it in time. So set LossSignal if the events show such a
+	// signal, which turns that check on.
 	m.LossSignal = !m.Deadline && p.TTL > 0 && limits.SignalsLoss(h)
 	if given := p.Profile; given != nil {
 		m = history.Profile{
@@ -117,13 +124,15 @@ func observedProfile(p *history.Params, h history.Events) *history.Profile {
 	}
 	renews := slices.ContainsFunc(h, func(e history.Event) bool { return e.Background })
 	m.Renewed = renews || p.Contract.Lease == history.Renewed || p.Contract.Lease == history.Connection
-	// A lock that reports no renewals of its leases may be renewing a session instead.
+	// If the history shows no background renewals, the lock may be keeping a session alive instead.
+	// Guess that it does, because a session gives the lock more excuses.
 	m.Session = m.Session || !renews
 	return &m
 }
 
-// WithoutGuessedSession returns a pass which assumes that the lock has no session, or nil if p does
-// not merely guess that it has one. As with Since, the result must not be used to report a symptom.
+// WithoutGuessedSession returns a copy of p which assumes that the lock has no session. It returns
+// nil unless the session is only a guess; see observedProfile. Do not report a symptom to the copy,
+// because p would not get it.
 func (p *Pass) WithoutGuessedSession() *Pass {
 	if !p.sessionGuessed {
 		return nil
@@ -267,7 +276,8 @@ type Rule struct {
 //   - The first pass ignores all stalls.
 //   - If that finds a symptom, another pass allows for the recorded stalls, to see whether they
 //     explain the symptom.
-//   - Further passes assume other contracts. For example, a subject declares no kind of lease, and
+//   - If they do not, and the run is a probe, further passes add supposed stalls.
+//   - Other passes assume other contracts. For example, a subject declares no kind of lease, and
 //     breaks a rule. If it would pass with a fixed lease, the report suggests declaring one.
 type Pass struct {
 	*Timeline
@@ -287,8 +297,8 @@ type Pass struct {
 	Tally index.Tally
 	// Symptoms has what the rule has reported.
 	Symptoms []verdict.Symptom
-	// Result may be set by the only rule of a property. It has the status and the detail that the
-	// property gets if the rule reports no symptom.
+	// Result lets a rule say which Verdict and Detail its property gets if there is no symptom. A
+	// rule may set Result only if no other rule checks the same property.
 	Result verdict.Property
 
 	// These are the two parts of Stalls: the stalls that were recorded, and those that this pass only
@@ -304,7 +314,7 @@ func (t *Timeline) Strictly(ctx context.Context) *Pass {
 }
 
 // Tolerantly is like Strictly, but the pass allows for the recorded stalls of the host and the
-// server. It also supposes that the host stalled, unrecorded, in the given spans.
+// server. The given spans are supposed stalls of the host, for which the pass allows too.
 func (t *Timeline) Tolerantly(ctx context.Context, supposed ...index.Span) *Pass {
 	var recorded []index.Span
 	for _, s := range t.Stalls {
