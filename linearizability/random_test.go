@@ -170,6 +170,7 @@ func TestFaultExcusesByWhatItDid(t *testing.T) {
 		{"renewed", rare, nil, overlaps},
 		{"renewed", rare, []history.Interval{{From: 300 * ms, To: 400 * ms}}, excused},
 		{"renewed", rare, []history.Interval{{Client: 1, From: 300 * ms, To: 400 * ms}}, overlaps},
+		{"renewed", rare, []history.Interval{{Client: history.AllClients, From: 300 * ms, To: 400 * ms}}, excused},
 		{"tied", rare, nil, overlaps},
 		{"tied", rare, []history.Interval{{From: 300 * ms, To: 400 * ms}}, excused},
 		{"renewed", fault.Fault{Effect: fault.Latency, Amount: int64(ms)}, nil, overlaps},

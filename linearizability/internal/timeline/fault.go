@@ -217,7 +217,7 @@ func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) 
 			continue
 		}
 		var felt []index.Span
-		for _, hit := range t.hits[client] {
+		for _, hit := range slices.Concat(t.hits[client], t.hits[history.AllClients]) {
 			if hit.Overlaps(f.From, f.To) {
 				felt = append(felt, index.Span{From: max(hit.From, f.From), To: min(hit.To+longer, f.To)})
 			}
