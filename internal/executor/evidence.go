@@ -21,9 +21,10 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	p.RequestTimeout = d.scenario.RequestTimeout.D()
 	p.Strict = d.scenario.Strict
 	p.Profile = d.calls.Profile()
-	// An expiry can excuse a holder that has no deadline. If the lock can signal a loss, that excuse must
-	// not last, even if the lock does not declare its signal. The signal of one subject says nothing
-	// about a second one.
+	// If a holder has no deadline, the expiry of its lease can excuse an overlap. But if the lock has
+	// a loss signal, the holder must be told, and the excuse lasts only for a limited time. So look
+	// in the history for a signal that the lock has not declared. Do not look if there are two
+	// subjects, because the signal of one says nothing about the other.
 	if !p.Profile.Deadline && d.scenario.OtherSubject == "" && limits.SignalsLoss(r.History) {
 		p.Profile.LossSignal = true
 	}
@@ -31,14 +32,16 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	r.noteLeaseStarts(locks)
 }
 
-// noteHits sets r.Params.Hits.
+// noteHits lists in r.Params.Hits the requests that may have been hit by a fault which hits
+// requests only by chance.
 func (r *Result) noteHits() {
 	for i := range r.Requests {
 		q := &r.Requests[i]
 		for _, x := range r.Firings {
 			byChance := x.Fault.Chance > 0 && x.Fault.Chance < faulttable.Certain
 			if byChance && q.Fault != "" && x.At <= max(q.Sent, q.Delivered) && q.Sent <= x.Until {
-				// The log names only the last fault that hit q, so any fault will do.
+				// The log names only the last fault that hit q. So x may have hit q too, even if the log
+				// names another fault.
 				to := q.Answered
 				if to == 0 {
 					to = q.Sent + r.Params.RequestTimeout
@@ -54,7 +57,8 @@ func (r *Result) noteHits() {
 func (r *Result) noteLeaseStarts(locks []string) {
 	byClient := map[int][]*wire.Request{}
 	for i := range r.Requests {
-		// A Wait only watches the record, so the client counts as idle meanwhile.
+		// Leave out the operation Wait. It only watches the record, so its time counts as a wait
+		// between two attempts; see lastAttempt.
 		if q := &r.Requests[i]; !q.Background && q.Op != "Wait" {
 			byClient[q.Client] = append(byClient[q.Client], q)
 		}
@@ -94,7 +98,8 @@ func leaseFrom(p *history.Params, requests []*wire.Request, granted time.Duratio
 	}
 	attempt := lastAttempt(p, requests)
 	for _, q := range requests {
-		// Only the calls of a lock.Store are known to be reads.
+		// A read cannot take the lease. But reads can be recognized only among the calls of a
+		// lock.Store, which have no connection.
 		reads := q.Connection == 0 && (q.Op == "Get" || q.Op == "Scan")
 		inDoubt := q.Delivered > 0 && !wentWell(p, q) && q.Delivered >= granted-p.TTL
 		if !reads && (max(q.Sent, q.Delivered, q.Answered) >= attempt || inDoubt) {
@@ -104,9 +109,10 @@ func leaseFrom(p *history.Params, requests []*wire.Request, granted time.Duratio
 	return requests[len(requests)-1].Sent
 }
 
-// lastAttempt returns when the last attempt of an acquire began. A client waits between attempts. So
-// lastAttempt goes back through the requests until the client has waited for limits.LeaseStartSlack in
-// all. A pause is no such wait, and neither is the time before the retry of a request that went wrong.
+// lastAttempt returns when the last attempt of an acquire began. A client waits between attempts,
+// but not within one. So lastAttempt goes back through the requests, and adds up the gaps between
+// them, until the sum reaches limits.LeaseStartSlack. Pauses and stalls do not count toward that
+// sum, and neither does the gap after a request that went wrong.
 func lastAttempt(p *history.Params, requests []*wire.Request) time.Duration {
 	waited := time.Duration(0)
 	for i := len(requests) - 1; i > 0; i-- {

@@ -274,8 +274,9 @@ func (d *Driver) CheckExclusion(locks ...string) verdict.Property {
 	h := d.calls.Extract(locks)
 	p := d.params(d.Now())
 	p.HealAt = p.End
-	// A benchmark must not count a setting as safe if holders overlapped, even if the declared kind of
-	// lease allows that. So check the lock like one with a deadline, for which no expiry is an excuse.
+	// A benchmark must not count a setting as safe if holders overlapped, even if the declared kind
+	// of lease allows that. So tell the checker that the lock has a deadline. It then does not excuse
+	// an overlap on the grounds that a lease had expired.
 	p.Profile = &history.Profile{Deadline: true}
 	return linearizability.CheckExclusion(p, h)
 }

@@ -1,8 +1,9 @@
 package explore
 
 // This file reads and updates baselines. A baseline is a text file that lists known findings, so
-// that only new findings fail a run. A line has the ID of a finding, followed by the IDs of the failures that
-// were folded into it. The line accepts those failures, and no others.
+// that only new findings fail a run. A line has the ID of a finding, followed by the IDs of any
+// other failures that are reported as part of that finding (Finding.Also). A finding is accepted
+// only if the file has all of its IDs, on whichever lines.
 
 import (
 	"errors"
@@ -60,9 +61,10 @@ func readBaseline(path string) (text string, ids []string, err error) {
 	return string(b), ids, nil
 }
 
-// UpdateBaseline appends a line for each violation of s that a baseline file lacks, marks the violations as
-// accepted, and returns the first ID of each new line. It creates the file if necessary. It never removes a
-// line, because a finding that depends on timing need not show in every run.
+// UpdateBaseline makes a baseline file accept the confirmed violations of s, and marks them as
+// accepted. For each of them, it appends a line with the IDs that the file lacks, if any. It
+// returns the first ID of each new line. It creates the file if necessary. It never removes a line,
+// because a finding that depends on timing need not show in every run.
 func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	text, known, err := readBaseline(path)
 	perm := fs.FileMode(0o644)

@@ -93,9 +93,11 @@ type engine struct {
 
 // A tally is what the probes have shown so far.
 type tally struct {
-	// ended counts the runs that have ended. It serves as a clock; see run.began.
+	// ended counts the runs that have ended. The count serves as a clock, which tells whether one run
+	// began after another had ended; see run.began.
 	ended int
-	// samples are the runs that were played outside the plan, and have not been adopted.
+	// samples are the runs that were played outside the plan, for example to measure the subject. A
+	// run leaves this list when it is adopted into the plan; see outside.go.
 	samples []sample
 	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure

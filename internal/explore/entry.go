@@ -1,7 +1,8 @@
 package explore
 
-// This file has a planned probe and its runs. A probe is run again while no run has decided it, or
-// while a failure that names a finding has not recurred; see failure.go.
+// This file has a planned probe and its runs. A probe may be run again for two reasons: no run has
+// decided it yet, or it is the probe that a finding shows and its failure has not recurred yet (see
+// failure.go).
 
 import (
 	"slices"
@@ -32,8 +33,9 @@ type entry struct {
 	order []int
 	// size is the probe's place among all probes from the simplest on, for slices.Compare.
 	size []int
-	// optional is set if Config.Only does not select the probe. It may still run, to measure the lock or
-	// to shrink a finding, and it counts like any other probe if such a run accuses the subject.
+	// optional is set if Config.Only does not select the probe. It may still run, to measure the lock
+	// or to shrink a finding. If such a run shows a possible violation (see workload.Accuses), the
+	// probe counts like a selected one.
 	optional bool
 	// skipped is set if the probe was dropped: its fault cannot be injected, a finding has made it
 	// redundant, or the budget has ended.
@@ -68,11 +70,11 @@ func (x *entry) Selected() bool {
 // A run is one result of a probe.
 type run struct {
 	*executor.Result
-	// began and ended are the values of tally.ended when the run began, and just after it ended. They
-	// tell which runs were in progress at the same time.
+	// began is the value of the counter tally.ended when the run began, and ended is its value once
+	// the run was counted. A run b began after a run a had ended if b.began >= a.ended.
 	began, ended int
-	// overloaded is set if the host was overloaded during the run. Any timeout would recur then, so the
-	// run confirms none.
+	// overloaded is set if the host was overloaded during the run. The overload alone may cause
+	// timeouts, so such a run does not count as the recurrence of a symptom that depends on timing.
 	overloaded bool
 }
 
@@ -106,8 +108,8 @@ func (r run) doubt() (detail string, ok bool) {
 
 // add adds the run r to x, and returns the failures that r is the first to show.
 //
-// A violation counts whatever else has happened in the run. A milder symptom of a run without a verdict
-// does not, because the probe will be run again.
+// An undecided symptom never becomes a failure. A decided violation always does. A warning or a
+// limitation does unless the status of r is unknown, because the probe is then normally run again.
 func (x *entry) add(r run) []*failure {
 	known := len(x.failures)
 	for _, s := range r.Verdict.Symptoms {
@@ -151,12 +153,13 @@ func (x *entry) undecided() bool {
 	return countUndecided(x.runs) < maxUndecided
 }
 
-// doubt returns the detail of an undecided symptom of x that no other run has cleared up. ok is false
-// if there is no such symptom.
+// doubt returns the detail of an undecided violation in a run of x, unless another run has cleared
+// it up. ok is false if there is no such violation.
 //
-// A recorded stall explains an undecided symptom, but the lock may be to blame all the same. Only a run
-// without such a symptom shows that it is not, and only if that run got as far. For example, a run in
-// which the fault did not fire says nothing about what followed the fault in another run.
+// A violation is usually undecided because a recorded stall may explain it, but the lock may be to
+// blame all the same. Another run clears it up only if that run has no undecided violation, and got
+// at least as far. For example, a run in which the fault did not fire says nothing about what
+// followed the fault in another run.
 func (x *entry) doubt() (detail string, ok bool) {
 	for _, doubtful := range x.runs {
 		clears := func(r run) bool {

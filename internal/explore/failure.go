@@ -1,8 +1,8 @@
 package explore
 
-// This file says when a symptom counts. What no stall can explain counts at first sight, because a race
-// need not recur. What an unrecorded stall could explain counts once it has been seen twice, in the same
-// probe or in different ones.
+// This file says when a failure is confirmed. If no stall can explain its symptom, one run is
+// enough, because the cause may be a race that seldom recurs. If an unrecorded stall could explain
+// the symptom, a later run must show it too. That may be a run of the same probe or of another.
 
 import (
 	"cmp"
@@ -24,7 +24,8 @@ type failure struct {
 	// first is the index in entry.runs of the first of those runs. The fields below describe that run.
 	first   int
 	symptom verdict.Symptom
-	// blamed is the probe without the faults that came after the symptom.
+	// blamed is the probe without the faults that came after the symptom, and so cannot have caused
+	// it; see workload.FirstSighting.
 	blamed script.Probe
 	// mechanism is the name that the workload has given to the failure.
 	mechanism workload.Mechanism
@@ -58,8 +59,9 @@ func namerOf(r *executor.Result) workload.Namer {
 	return registry.ForKind(cmp.Or(r.Params.Kind, r.Scenario.Kind))
 }
 
-// sameSymptom reports whether a and b have the same kind and grade, and would be excused by the same
-// declaration or the same lack of the lock.
+// sameSymptom reports whether a and b have the same kind, grade and excuse. The excuse is the
+// declaration that would allow the symptom (Declare), and what the lock would need in order to
+// prevent it (Lacks).
 func sameSymptom(a, b verdict.Symptom) bool {
 	sameExcuse := a.Declare == b.Declare && a.Lacks == b.Lacks
 	return a.Kind == b.Kind && a.Grade == b.Grade && sameExcuse
@@ -71,7 +73,9 @@ func (f *failure) runs() []run { return f.entry.runs[f.first:] }
 // run returns the first run that showed f.
 func (f *failure) run() *executor.Result { return f.sightings[0].Result }
 
-// confirmed reports whether the failures, which have the same symptom, cannot all be due to a stall.
+// confirmed reports whether the given failures together confirm their symptom, which must be the
+// same for all. They do if a stall cannot explain one of their sightings, or if the symptom has
+// recurred.
 func confirmed(failures ...*failure) bool {
 	var all []sighting
 	for _, f := range failures {
@@ -80,8 +84,9 @@ func confirmed(failures ...*failure) bool {
 	return slices.ContainsFunc(all, func(s sighting) bool { return !s.timing }) || recurs(all)
 }
 
-// recurs reports whether one of the sightings began after another had ended. Runs that were in progress
-// at the same time count as one, because a single stall of the host hits them all.
+// recurs reports whether one of the sightings began after another had ended. Runs that were in
+// progress at the same time count as one, because a single stall of the host hits them all. The
+// later sighting does not count if it depends on timing and the host was overloaded.
 func recurs(all []sighting) bool {
 	first := slices.MinFunc(all, func(a, b sighting) int { return a.ended - b.ended })
 	return slices.ContainsFunc(all, func(s sighting) bool { return s.began >= first.ended && !(s.timing && s.overloaded) })
@@ -94,8 +99,9 @@ func (f *failure) usedUp() bool {
 	return countUndecided(f.runs()) >= maxUndecided || 1+len(repetitions) >= maxDecided
 }
 
-// needsRepetition reports whether the probe should run again if f names a finding. A violation is repeated
-// to tell the user how often it happens. A symptom that depends on timing is repeated to confirm it.
+// needsRepetition reports whether the probe of f should run again, supposing that f is the failure
+// that a finding shows. A violation is repeated to tell the user how often it happens. A symptom
+// that depends on timing is repeated to confirm it.
 func (f *failure) needsRepetition() bool {
 	return (f.symptom.Violates() || f.symptom.Timing) && !recurs(f.sightings) && !f.usedUp()
 }

@@ -20,14 +20,18 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// regroup shrinks the failures so far. It returns a group for each finding, the gravest first. naming
-// are the simplest failures of those groups and of their side effects, which are the ones to repeat.
+// regroup shrinks the failures so far, and returns a group for each finding, the gravest first.
+//
+// The result "naming" has the failures whose probes may need repeating: the one that names each
+// group (group.failure). It includes those of the groups that are then merged into another as side
+// effects, or are left out as unconfirmed warnings.
 func (e *engine) regroup() (groups []*group, naming []*failure) {
 	for _, f := range e.failures {
 		groups = append(groups, &group{failure: f, members: []*failure{f}})
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(a.entry.size, b.entry.size) })
-	// Leave out the warnings and limitations of probes that the user did not select.
+	// Leave out a group if none of its probes is selected. That drops only warnings and limitations,
+	// because a probe with a violation counts as selected.
 	groups = filter(shrink(groups, (*failure).dropsTo), func(g *group) bool {
 		return slices.ContainsFunc(g.members, func(f *failure) bool { return f.entry.Selected() })
 	})
@@ -39,14 +43,16 @@ func (e *engine) regroup() (groups []*group, naming []*failure) {
 		g.ids = []string{id}
 		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, id)
 	}
-	// The rare groups go last, so that a finding is named after a failure that can be reproduced.
+	// A group is merged only into an earlier one. So put the groups last whose failure did not recur.
+	// A finding is then named after a failure that can be reproduced, if it has one.
 	slices.SortStableFunc(groups, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })
 	groups = shrink(groups, (*failure).simplifiesTo)
 	for _, g := range groups {
 		naming = append(naming, g.failure)
 	}
 	confirm(groups)
-	// Leave out the unconfirmed warnings. An unconfirmed violation stays, and keeps the verdict from being OK.
+	// Leave out the unconfirmed warnings. An unconfirmed violation stays, and keeps the verdict from
+	// being OK.
 	groups = filter(attachSideEffects(groups), func(g *group) bool {
 		return g.confirmed || e.Strict || g.symptom.Grade != verdict.GradeWarning
 	})
@@ -54,8 +60,10 @@ func (e *engine) regroup() (groups []*group, naming []*failure) {
 	return groups, naming
 }
 
-// confirm sets the field confirmed of the groups. If no single group confirms a symptom, the sightings of all
-// new groups with that symptom add up. An accepted group needs no confirmation, because it is known to be real.
+// confirm sets the field "confirmed" of the groups. An accepted group needs no confirmation,
+// because the baseline shows that it is real. Any other group may be confirmed by its own failures.
+// The groups that remain are judged together if they have the same symptom, so two probes that each
+// show it once can confirm each other.
 func confirm(groups []*group) {
 	for _, g := range groups {
 		g.confirmed = g.accepted || confirmed(g.members...)
@@ -72,17 +80,20 @@ func confirm(groups []*group) {
 	}
 }
 
-// gravity returns the key by which findings are sorted. The findings that fail the run come first, and the
-// others follow by grade. Within a grade, unconfirmed findings come before accepted ones, bugs before missing
-// declarations, and overlaps before other symptoms.
+// gravity returns the key by which findings are sorted. The findings that fail the run come first,
+// and the others follow by grade. Within a grade, unconfirmed findings come before accepted ones,
+// bugs before missing declarations, and overlaps before other symptoms.
 func (e *engine) gravity(g *group) []int {
 	fails := e.grave(g.symptom) && g.confirmed && !g.accepted
 	return []int{rank(!fails), int(g.symptom.Grade), rank(g.accepted), rank(!g.isBug()), rank(!showsOverlap(g.symptom))}
 }
 
 // attachSideEffects merges each bug into a graver bug that it accompanies, such as a failed call
-// that comes only together with two holders. The merged bug keeps its IDs. A bug stays apart if it is
-// unconfirmed, or if the baseline lists only one of the two, so that a known bug hides neither a doubt nor a new bug.
+// that comes only together with two holders. The merged bug keeps its IDs.
+//
+// Two bugs stay apart if either is unconfirmed, so that the report still shows that doubt. They
+// also stay apart if the baseline lists only one of them, so that a known bug does not hide a new
+// one.
 func attachSideEffects(groups []*group) []*group {
 	for _, g := range filter(groups, func(g *group) bool { return g.isBug() && g.confirmed && mayBeSideEffect(g.symptom) }) {
 		i := slices.IndexFunc(groups, func(graver *group) bool {
@@ -106,8 +117,10 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 // accompanies reports whether g never shows without graver. If both have shrunk to the same probe,
 // only that probe is considered.
 func (g *group) accompanies(graver *group) bool {
-	// A failure is alone unless its run also showed an earlier failure in graver, or its probe contains
-	// a script that graver has shown to give two holders. Such a script explains a lost lease, for
+	// The function "alone" reports whether the failure f showed without graver. It did not in two
+	// cases. First, the run of f also showed a failure that belongs to graver, and that is listed
+	// before f. Second, the probe of f contains a script that graver has shown to give two holders.
+	// The second case does not apply to a symptom of liveness: two holders explain a lost lease, for
 	// example, but not a call that hangs.
 	alone := func(f *failure) bool {
 		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
@@ -294,8 +307,10 @@ func (e *engine) summarize() *Summary {
 	return s
 }
 
-// hiddenDoubt says why x is undecided, if the status of its result does not. Otherwise it returns "". For
-// example, x has a violation, which a baseline may accept, and beside it an undecided symptom.
+// hiddenDoubt returns a value for Summary.Doubt: the reason why x is in doubt, although the status
+// of its result is not unknown. It returns "" for any other probe. For example, a run has a
+// violation that the baseline accepts, and a second violation that is undecided. The status shows
+// only the first, but the second must keep the verdict from being OK.
 func (x *entry) hiddenDoubt() string {
 	why, doubtful := x.doubt()
 	if x.suspect != nil {
@@ -308,12 +323,15 @@ func (x *entry) hiddenDoubt() string {
 	return x.probe.Name() + " is undecided: " + why
 }
 
-// noteSeen lists the harm that runs have shown, and that is no violation because it has an explanation. Harm
-// that a recorded stall may explain is listed even if a later run was clean.
+// noteSeen adds to e.Seen the harm (see workload.Harms) that runs have shown, but that does not
+// count as a violation. That is harm that a recorded stall may explain, even if a later run was
+// clean, and two holders that are a limitation of the lock. Neither is listed if such harm was also
+// found as a violation.
 func (e *engine) noteSeen() {
 	found := map[verdict.SymptomKind]bool{}
-	// The line about a limitation stands right below the verdict. If the findings begin with an overlap that is a
-	// violation, the line would seem to excuse that overlap. The limitation still has a finding of its own.
+	// The report prints these lines right below the verdict. If some overlap is a violation, a line
+	// that calls two holders a limitation would seem to excuse that overlap. So the line is left out
+	// then. The limitation still has a finding of its own.
 	overlapFails := e.Strict
 	for _, f := range e.failures {
 		found[f.symptom.Kind] = found[f.symptom.Kind] || f.symptom.Violates()

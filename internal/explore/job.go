@@ -26,7 +26,8 @@ type job struct {
 	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the
 	// present call of queue.step.
 	done func(*executor.Result, error) error
-	// late, if set, gets the results instead of done if the exploration has ended in the meantime.
+	// The function "late", if set, gets the results in place of done if the job was still running
+	// when the exploration ended or was reset; see queue.endLate.
 	late func(report)
 }
 
@@ -50,8 +51,9 @@ func newPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 	return player{w.NewPlayer(setting)}
 }
 
-// play plays and checks the probe of s. With an error, the result has what happened until then, or is
-// nil.
+// play plays and checks the probe of s. With an error, the result has what happened until then, or
+// is nil. If the end of ctx has interrupted the probe, the result keeps only the harm that came
+// before; see cutShort.
 func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
 	interrupt := make(chan time.Time, 1)
 	defer context.AfterFunc(ctx, func() { interrupt <- time.Now() })()

@@ -1,7 +1,8 @@
 package explore
 
-// This file keeps the violations of runs that the plan would otherwise lose: the runs that measure the
-// subject, and those that were in progress when the exploration ended.
+// This file plays the runs that are not part of the plan, such as those that measure the subject.
+// It also makes sure that their violations are reported, and those of the runs that were still in
+// progress when the exploration ended.
 
 import (
 	"context"
@@ -59,12 +60,14 @@ func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) 
 // A sample is a run that was played outside the plan.
 type sample struct {
 	run
-	// err is the error in which the run ended. An interrupt is no such error; see cutShort.
+	// err is the error in which the run ended, or nil. It is also nil for a run that was only
+	// interrupted, because cutShort has left that run a verdict that counts.
 	err error
 }
 
-// addSample remembers a run that was played outside the plan. began is the value of e.ended when the run
-// began. A run that ended in an error is remembered only if it shows harm; see unknown.
+// addSample remembers a run that was played outside the plan. began is the value of e.ended when
+// the run began. A run that ended in an error is remembered only if it shows harm; see
+// engine.unknown for the reason.
 func (e *engine) addSample(r report, began int) {
 	if r.whole() {
 		e.samples = append(e.samples, sample{run: e.newRun(r.result, began)})
@@ -73,8 +76,8 @@ func (e *engine) addSample(r report, began int) {
 	}
 }
 
-// whole reports whether the verdict of r counts: the run has ended without an error, or was cut short by an
-// interrupt.
+// whole reports whether the verdict of r counts: the run has ended without an error, or was cut
+// short by an interrupt.
 func (r report) whole() bool { return r.result != nil && (r.err == nil || r.result.Interrupted) }
 
 func (e *engine) Adopt(r *executor.Result) {
@@ -88,8 +91,10 @@ func (e *engine) Adopt(r *executor.Result) {
 	e.samples = slices.Delete(e.samples, i, i+1)
 }
 
-// adoptRemainingSamples adopts the samples that accuse the subject, if the workload has not, for example
-// because the measurement ended in an error. A sample that itself ended in an error becomes a suspect.
+// adoptRemainingSamples adopts the samples that show a possible violation (see workload.Accuses),
+// and that the workload has not adopted. The workload may not have got that far, for example
+// because the measurement ended in an error. A sample that itself ended in an error is not adopted,
+// but becomes the suspect run of its probe; see entry.suspect.
 //
 // A symptom of liveness does not count here, because its time limit follows from a profile that may be
 // incomplete. For example, a lock seems stuck after a crash until its slow takeover has been measured.
@@ -106,7 +111,8 @@ func (e *engine) adoptRemainingSamples() {
 	}
 }
 
-// withHarm adds to err, which has ended the exploration, the harm that a sample showed before its own error.
+// withHarm returns err, which has ended the exploration. If a sample showed harm and then ended in
+// an error, withHarm adds a line that says so, because the user gets no summary.
 func (e *engine) withHarm(err error) error {
 	for _, s := range e.samples {
 		if harm, ok := harmIn(s.Result); ok {
@@ -134,16 +140,18 @@ func (e *engine) recordLate(x *entry, r report) {
 // cutShort marks the checked run r as interrupted, and leaves it only the harm that was done before the
 // interrupt. ago is how long ago the interrupt came.
 //
-// An interrupt cancels calls and kills processes, and the history does not say so. For example, c0 is killed,
-// the server ends its session, and c1 is granted the lock while c0 still seems to hold it. Liveness is not
-// judged at all, because what was missing might still have come.
+// An interrupt cancels calls and kills processes, and the history does not say so. For example, c0
+// is killed, the server ends its session, and c1 is granted the lock while c0 still seems to hold
+// it. Liveness is not judged at all, because what was missing might still have come.
 //
-// The time of a symptom does not tell whether it came before the interrupt. If c0 and c1 both work until they are
-// killed, that time is the end of their overlap. So cutShort checks the history as it stood before the interrupt.
+// The time of a symptom does not tell whether its harm began before the interrupt. For example, c0
+// and c1 both work until the interrupt kills them, and the symptom has the time at which their
+// overlap ends. So cutShort checks the history again, as it stood before the interrupt.
 func cutShort(r *executor.Result, ago time.Duration) {
 	r.Interrupted = true
-	// The run has ended by now, so this is no later than the interrupt. The margin allows for noticing the
-	// interrupt late.
+	// Estimate when the interrupt came, on the clock of the run. The run ended before now, so
+	// Params.End - ago can only be too early, which is safe. Subtract a margin too, because the
+	// interrupt may have been noticed late.
 	before := r.Params.End - ago - limits.LongStall(r.Params.TTL)
 	part := workload.Until(r, max(0, before))
 	all := r.Verdict.Symptoms
@@ -151,7 +159,8 @@ func cutShort(r *executor.Result, ago time.Duration) {
 	r.Outcome.Status = part.Outcome.Status
 	r.Outcome.Reason = part.Outcome.Reason
 	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
-		// A symptom that only the shortened history has is due to the cut.
+		// Keep a symptom only if the whole history has one of its kind too. Otherwise it was caused by
+		// cutting the history off.
 		stays := slices.ContainsFunc(all, func(o verdict.Symptom) bool { return o.Kind == s.Kind })
 		return stays && workload.Harms(s) && !isLiveness(r, s)
 	})

@@ -21,9 +21,9 @@ import (
 // Run probes subject, and returns the summary. From s it takes the other subject, the backend, the
 // seed and the lease settings, with defaults for those that are zero. The default ttl is 1 s.
 //
-// If ctx ends first, the summary has Interrupted set. If the lock does not work even without faults,
-// the error wraps executor.ErrSetup. If an error comes after a new violation, Run returns a summary, whose
-// notes have the error.
+// If ctx ends first, the summary has Interrupted set. If the lock does not work even without
+// faults, the error wraps executor.ErrSetup. If an error comes after a violation that c.Accepted
+// does not list, Run normally returns a summary instead, whose notes have the error.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
 	return runWorkload(ctx, registry.ForSubject(subject), subject, s, c)
 }

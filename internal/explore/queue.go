@@ -125,8 +125,9 @@ func (q *queue) step(ctx context.Context) error {
 	return c.done(c.result, c.err)
 }
 
-// endLate passes the results of c to the function late of its job. It drops them if the jobs must complete in
-// order, because it is chance which simulations had finished when the exploration ended.
+// endLate passes the results of c to the function "late" of its job, if it has one. In a simulation
+// (inOrder) it drops them instead. Which simulated runs had finished when the exploration ended is
+// a matter of chance, and the summary must not depend on chance.
 func (q *queue) endLate(c completion) {
 	if c.late != nil && !q.inOrder {
 		c.late(c.report)
@@ -146,7 +147,8 @@ func (q *queue) start(ctx context.Context, j *job) {
 	go func() { completed <- completion{j, j.play(ctx)} }()
 }
 
-// clear drops the waiting jobs, and waits for the running ones, whose results come late.
+// clear drops the waiting jobs, and waits for the running ones. Their results go to endLate, and
+// not to their function "done".
 func (q *queue) clear() {
 	for _, completed := range q.completions {
 		q.endLate(<-completed)

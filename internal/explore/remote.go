@@ -64,9 +64,10 @@ func (e *engine) delegate(s scenario.Scenario, a workload.Assignment) func(conte
 	}
 }
 
-// noReport returns the report of a job for which the Remote has given no valid one. Unless the job was
-// canceled, it also keeps err as the error of the whole exploration. A workload may go on after the error
-// of a probe, and must not end with a pass.
+// noReport returns a report with only the error err, for a job that got no valid report from the
+// Remote. Unless the job was canceled, the first such error also becomes the error of the whole
+// exploration. Otherwise a workload that goes on after the error of one probe could end with a
+// pass.
 func (e *engine) noReport(ctx context.Context, err error) report {
 	if ctx.Err() == nil {
 		e.remoteErr.CompareAndSwap(nil, &err)
@@ -75,6 +76,8 @@ func (e *engine) noReport(ctx context.Context, err error) report {
 }
 
 // describeJob names the probe of s, and the settings that a worker takes from its own command line.
+// The engine compares a worker's description with its own, to detect a worker that was started with
+// other settings.
 func describeJob(s scenario.Scenario) string {
 	return fmt.Sprintf("%s of %s on %s, ttl %s", s.Probe.Name(), strings.Join(s.Subjects(), " with "), s.Backend, s.TTL)
 }

@@ -209,8 +209,9 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 // unknown returns the result, with the status unknown, of a run of x that ended in err. partial has
 // what happened until then, or is nil.
 //
-// Such a run says nothing about the lock, with one exception. If it shows harm, such as two holders, that
-// may be the cause of the error as well as its effect, so the run is kept as a suspect.
+// Such a run says nothing about the lock, with one exception. If it shows harm, such as two
+// holders, that may be the cause of the error as well as its effect, so the run is kept as a
+// suspect.
 func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executor.Result {
 	r := &executor.Result{
 		Scenario: e.scenarioOf(x.probe),
@@ -223,7 +224,8 @@ func (e *engine) unknown(x *entry, partial *executor.Result, err error) *executo
 	return r
 }
 
-// harmIn names a violation of r that does harm, such as "two holders". ok is false if r has none, or is nil.
+// harmIn returns the kind of a harmful violation in r (see workload.Harms), in words such as "two
+// holders". ok is false if r has none, or is nil.
 func harmIn(r *executor.Result) (harm string, ok bool) {
 	if r == nil {
 		return "", false

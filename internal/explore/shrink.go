@@ -16,15 +16,17 @@ import (
 
 // A group is a failure, together with the failures that shrink to it.
 type group struct {
-	// failure is the simplest of the members, which names the group.
+	// failure is the member that names the group. It is the simplest one, except that a failure which
+	// did not recur gives way to others; see regroup.
 	*failure
-	// members are all failures of the group, beginning with the simplest.
+	// members are all failures of the group, beginning with the one that names it.
 	members []*failure
 	// ids are the ID of the group, and those of the groups that were merged into it.
 	ids []string
 	// accepted reports that the baseline lists all of the ids.
 	accepted bool
-	// confirmed reports that the symptom cannot be due to a stall.
+	// confirmed reports that the symptom is taken to be real, and not due to an unrecorded stall; see
+	// the function confirm.
 	confirmed bool
 }
 
@@ -34,10 +36,10 @@ func (g *group) absorb(other *group) {
 	g.ids = append(g.ids, other.ids...)
 }
 
-// shrink merges each group into the simplest group that it shrinks to, and returns the groups that
-// remain. groups must be sorted from the simplest on. A failure shrinks only to one with the same
-// symptom and grade. A failure that the baseline lacks never shrinks to one that the baseline has,
-// nor the other way round.
+// shrink merges each group into the first earlier group that it shrinks to, and returns the groups
+// that remain. So the caller puts first the groups that should remain, normally the simplest. A
+// failure shrinks only to one with the same symptom and grade. A failure that the baseline lacks
+// never shrinks to one that the baseline has, nor the other way round.
 //
 // Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
 // group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
@@ -114,8 +116,8 @@ func (f *failure) simplifiesTo(to *group) bool {
 	case f.mechanism == to.mechanism:
 		return true
 	case f.rare():
-		// A race may show in any probe, and does not tell which call is to blame. So it joins any finding with
-		// its symptom.
+		// A failure that did not recur is probably a race, which may show in any probe. Its probe then
+		// does not tell which call is to blame, so the failure joins any finding with its symptom.
 		return true
 	case rules.ByMechanismAlone:
 		return rules.SameCause(f.mechanism, to.mechanism)
@@ -131,8 +133,9 @@ func (f *failure) simplifiesTo(to *group) bool {
 	return rules.SameCause(f.mechanism, to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
 }
 
-// atFirstFault returns the mechanism of f. For a follow-up, it blames the call of the first fault instead,
-// because the later calls and faults may only reveal what that fault has left behind.
+// atFirstFault returns the mechanism of f. If the probe of f is a follow-up, the result blames the
+// call in which the first fault began. The follow-up's later calls or second fault may only reveal
+// what the first fault has left behind.
 func (f *failure) atFirstFault() workload.Mechanism {
 	m := f.mechanism
 	if p := f.entry.probe; p.IsFollowUp() {
@@ -141,10 +144,13 @@ func (f *failure) atFirstFault() workload.Mechanism {
 	return m
 }
 
-// tooEarlyFor reports whether f has two holders too soon after a grant to have the same cause as the group
-// to. For example, a lock stops renewing, so that c1 is granted it once c0 has held it for more than a ttl. That
-// cannot explain a probe in which c0 has only just been granted the lock. Half a ttl allows for probes that try
-// the lock at different times.
+// tooEarlyFor reports whether f shows two holders so soon after a grant that the group "to" cannot
+// explain them. For example, "to" shows that a lock stops renewing, so that c1 is granted it once
+// c0 has held it for a ttl. That cannot explain a probe in which c1 is granted the lock right after
+// c0.
+//
+// f counts as too early only if all members of "to" came more than half a ttl later after their
+// grants. That margin is needed because probes try the lock at different times.
 func (f *failure) tooEarlyFor(to *group) bool {
 	reach := f.sinceGrant() + f.run().Params.TTL/2
 	asEarly := func(m *failure) bool { return m.sinceGrant() <= reach }

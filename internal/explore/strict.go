@@ -1,8 +1,9 @@
 package explore
 
-// This file applies Config.Strict. The probes are planned, played, repeated and grouped without it, and it
-// only regrades the results. So a strict run has every finding of a plain run, with the same ID, and the ID of
-// a limitation or a warning is never that of a bug.
+// This file applies Config.Strict. The runs are checked, and their failures grouped, as without
+// that setting. Only the results are regraded as violations. So a finding has the same ID with and
+// without Config.Strict, and a baseline that accepts a regraded limitation or warning does not
+// thereby accept a bug.
 
 import (
 	"slices"
@@ -14,8 +15,9 @@ import (
 // grave reports whether a finding with the symptom s is reported as a violation.
 func (c Config) grave(s verdict.Symptom) bool { return c.Strict || s.Violates() }
 
-// makeStrict regrades the symptoms of r as violations, and changes its scenario so that a replay does too. A
-// run that decided nothing keeps its status, so that it still counts against the verdict OK.
+// makeStrict regrades the symptoms of r as violations, and changes its scenario so that a replay
+// does too. The status of r changes only if it was a warning or a limitation. An unknown status
+// stays, for example, so that the run still counts as undecided.
 func makeStrict(r *executor.Result) {
 	r.Params.Strict = true
 	r.Scenario.Probe.Strict = true

@@ -46,8 +46,8 @@ type Summary struct {
 	Notes []string
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
 	Incomplete string
-	// Doubt, if set, names a probe that is undecided although its status does not say so, and gives the
-	// reason. The verdict cannot be OK then.
+	// Doubt, if set, names a probe that is in doubt although its status is not unknown, and gives the
+	// reason; see entry.hiddenDoubt. The verdict cannot be OK then.
 	Doubt string
 	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
 	Planned int

@@ -29,10 +29,12 @@ type Exploration struct {
 	// Only lists the names that the user has given in order to run only some of the probes. It is
 	// empty if the user wants all probes. See [Exploration.Select].
 	Only []string
-	// Strict is set if every limitation and warning will be reported as a violation. The runs are not checked
-	// that way, and a workload must not leave out a probe because of it.
+	// Strict is set if every limitation and warning will be reported as a violation. They are
+	// regraded only for the report, so the workload still sees the usual grades in its runs. A
+	// workload must not leave out a probe because Strict is set.
 	Strict bool
-	// Exhaustive is set if a baseline may accept violations, so that the exploration can pass despite them.
+	// Exhaustive is set if a baseline may accept violations, so that the exploration can pass despite
+	// them.
 	Exhaustive bool
 	// Budget is how long the whole exploration may take. The workload first runs its usual probes.
 	// If time is left, it may plan further ones, such as longer scripts. If Budget is 0, only the
@@ -62,15 +64,17 @@ type Explorer interface {
 	// measurement. The run counts as a run of the probe in its Scenario.Probe, so that probe need
 	// not be played again. Adopt adds the probe to the plan if necessary.
 	//
-	// A workload should adopt every run for which [Accuses] is true, once the profile is complete. If it does
-	// not get that far, the Explorer itself reports the violations that depend on no time limit.
+	// A workload should adopt every run for which [Accuses] is true, once the profile is complete. If
+	// the exploration ends before that, the Explorer adopts those runs itself. It then ignores their
+	// symptoms of liveness, whose time limits depend on the profile.
 	Adopt(*executor.Result)
 	// Reset starts the exploration over after a failed measurement. It waits for any runs in
 	// progress, and empties both the plan and the map Facts.Unsupported. It also stops the idle
 	// clients that were kept from earlier probes for reuse.
 	//
-	// Reset returns the runs of the failed measurement that were complete, and for which [Accuses] is
-	// true. The workload should treat them like the runs of its next measurement; see Adopt.
+	// Reset returns those runs of the failed measurement that ended without an error, and for which
+	// [Accuses] is true. The workload should adopt them along with the runs of its next measurement;
+	// see Adopt.
 	//
 	// Reset must not be called once Planned.Ran is true for any probe.
 	Reset() (accusing []*executor.Result)
@@ -138,9 +142,10 @@ type Planned interface {
 	Optional() bool
 	// SetOptional changes what Optional reports.
 	SetOptional(bool)
-	// Selected reports whether the probe counts for the exploration's final summary. It does unless
-	// the Explorer has dropped it, or it is optional and none of its runs accuses the subject (see
-	// [Accuses]). The Explorer drops a probe whose fault cannot be injected, for example.
+	// Selected reports whether the probe counts for the exploration's final summary. A probe that the
+	// Explorer has dropped does not count, such as one whose fault cannot be injected. An optional
+	// probe counts only if one of its runs shows a possible violation (see [Accuses]), or has ended
+	// in an error for which the subject may be to blame.
 	Selected() bool
 }
 

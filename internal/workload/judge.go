@@ -75,14 +75,15 @@ func Shows(r *executor.Result, kind verdict.SymptomKind) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Kind == kind && !s.Undecided })
 }
 
-// Harms reports whether s is what a lock or a queue exists to prevent: two holders at once, work without the
-// lock, or a task that ran twice or was lost.
+// Harms reports whether s is what a lock or a queue exists to prevent: two holders at once, work
+// without the lock, or a task that ran twice or was lost.
 func Harms(s verdict.Symptom) bool {
 	return slices.Contains([]verdict.SymptomKind{verdict.TwoHolders, verdict.LateWork, verdict.RanTwice, verdict.TaskLost}, s.Kind)
 }
 
-// Accuses reports whether the checked run r has a violation, or harm that the checker could not decide. Such a
-// run must not be dropped, for whatever purpose it was played; see Explorer.Adopt.
+// Accuses reports whether the checked run r shows a possible violation: either a violation, or harm
+// (see [Harms]) that the checker could not decide. Such a run must be reported, even if it was
+// played only to measure the subject; see Explorer.Adopt.
 func Accuses(r *executor.Result) bool {
 	return slices.ContainsFunc(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Violates() || s.Undecided && Harms(s) })
 }

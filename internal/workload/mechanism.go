@@ -160,8 +160,9 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 // Grouping says how a workload's failures are grouped into findings. Its rules apply only to bugs.
 // Here "bug" means a violation that the subject could not avoid by declaring another contract.
 type Grouping struct {
-	// IDPerProbe makes a baseline list each probe that shows a bug. Without it, the ID of the simplest
-	// probe stands for all probes that show the same mechanism. The report has one finding either way.
+	// IDPerProbe gives a bug an ID for each probe that shows it, and a baseline must list them all.
+	// Without it, the ID of the simplest probe stands for all probes that show the same mechanism.
+	// The report has one finding either way.
 	//
 	// Set IDPerProbe if Lockproof cannot see the subject's calls, as in an application. Two different
 	// bugs may then have the same mechanism, and differ only in the fault that provokes them. If they

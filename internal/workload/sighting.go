@@ -19,8 +19,9 @@ import (
 // these results instead of r and s.
 //
 // The time s.At is not enough to tell what came first. For example, c0 and c1 both work from the
-// start, c0 crashes at 5s, and s.At is the end of their overlap. So FirstSighting checks the history
-// as it stood just before each fault, and returns the first such symptom that it finds.
+// start, c0 crashes at 5s, and s.At is the end of their overlap. The crash then seems to precede
+// the symptom. So FirstSighting checks the history as it stood just before each fault, and returns
+// the earliest symptom like s that it finds.
 func FirstSighting(r *executor.Result, s verdict.Symptom) (*executor.Result, verdict.Symptom) {
 	if !r.Scenario.Probe.HasFault() {
 		return r, s
@@ -42,7 +43,8 @@ func FirstSighting(r *executor.Result, s verdict.Symptom) (*executor.Result, ver
 	}
 	p := withOnly(*r.Scenario.Probe, before, r.Params.HasReplicas())
 	if slices.ContainsFunc(after, hasEffect(fault.Terminate)) {
-		// One reaction is itself a fault: the victim gets SIGTERM while the probe's fault lasts.
+		// A SIGTERM that follows the probe's fault is sent by the probe's reaction. It came after the
+		// symptom, so remove that reaction too.
 		p.Reaction = script.Stays
 	}
 	sighted := *r
@@ -79,15 +81,17 @@ func Until(r *executor.Result, end time.Duration) *executor.Result {
 	return &part
 }
 
-// withOnly returns the probe p without the faults that are not among those that have fired, and
-// without what the probe does about them. ofApplication says whether the subject is an application.
+// withOnly returns the probe p with only those of its faults that are in the list "fired". If the
+// first fault is removed, so are its reaction, the continuation and the second fault. ofApplication
+// says whether the subject is an application.
 func withOnly(p script.Probe, fired []fault.Fault, ofApplication bool) script.Probe {
 	first := slices.IndexFunc(fired, hasEffect(p.Fault.Effect))
 	if first < 0 {
 		rest := script.Probe{Script: p.Script, Strict: p.Strict, Profile: p.Profile}
 		if ofApplication && len(fired) > 0 {
-			// The script has killed a replica to prepare for the probe's fault, and that was enough. (In the
-			// script of a library, a crash is one of the calls, and is named as such.)
+			// The script has killed a replica to prepare for the probe's fault, and the symptom came
+			// before that fault. So blame the kill. (A library needs no such case, because a crash in its
+			// script is one of the script's calls, and is blamed as a call.)
 			rest.Fault = fired[0]
 			rest.Point.Step = p.Script
 		}

@@ -70,7 +70,8 @@ type Workload interface {
 // A Namer is the part of a Workload that names failures. A failure is one symptom of one probe, and
 // a finding is a group of failures that are considered to be the same problem.
 //
-// Name and Describe are given the results of [FirstSighting], so they may blame any fault of r's probe.
+// Name and Describe are given the results of [FirstSighting], in which the probe has no fault that
+// came after the symptom. So they may blame any fault of r's probe.
 type Namer interface {
 	// Name returns the mechanism of the symptom s of the run r.
 	Name(r *executor.Result, s verdict.Symptom) Mechanism

@@ -148,7 +148,8 @@ func (l *TaskLog) takeClaims(id string, p *Process) (first time.Duration) {
 	return first
 }
 
-// Claims returns the claims of a task after which their processes did not begin it.
+// Claims returns the open claims of a task. A claim is open if its process has not begun the task
+// since.
 func (l *TaskLog) Claims(id string) []Claim { return l.claims[id] }
 
 // AllClaims returns all claims of a task, in the order of their times.
@@ -207,8 +208,8 @@ func (l *TaskLog) BacklogEnd(m history.TaskProfile) (end time.Duration) {
 	return end
 }
 
-// QueueEmpty returns the first time, from the given time on, at which no submitted task was waiting for
-// its first run. Tasks that never begin do not count, because they may be lost.
+// QueueEmpty returns the first time, from the given time on, at which every task that was known by
+// then had begun. Tasks that never begin do not count, because they may be lost.
 func (l *TaskLog) QueueEmpty(from time.Duration) time.Duration {
 	for _, t := range l.Tasks {
 		if t.Known <= from && len(t.Runs) > 0 {
@@ -228,8 +229,9 @@ func (l *TaskLog) ProcessAt(client int, at time.Duration) *Process {
 	return nil
 }
 
-// Interrupted returns the last task that the latest process of a client had begun, and not finished,
-// at a time. It also returns that run of the task. Both are nil if there is no such task.
+// Interrupted returns the task that a client was running at the given time, and that run of the
+// task. If the client was running several, it is the one that became known last. Both results are
+// nil if there was none. Only the process that [TaskLog.ProcessAt] returns is considered.
 func (l *TaskLog) Interrupted(client int, at time.Duration) (*Task, *TaskRun) {
 	p := l.ProcessAt(client, at)
 	for _, t := range slices.Backward(l.Tasks) {

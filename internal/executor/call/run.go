@@ -64,8 +64,9 @@ func NewRun(s scenario.Scenario, subject subjects.Subject, now func() time.Durat
 func (r *Run) Promises() history.Promises { return r.promises }
 
 // Profile returns what is known about the lock without measuring it: whether its leases have had a
-// deadline so far, and whether it declares a loss signal. The events alone do not show either. For
-// example, a lock whose deadlines are all too late never has an expiry recorded.
+// deadline so far, and whether it declares a loss signal. The checker cannot always tell those from
+// the events. For example, a deadline shows in the history when it passes, but a faulty lock's
+// deadlines may be so late that none ever does.
 func (r *Run) Profile() *history.Profile {
 	even := r.deadlines[0].Load()
 	odd := r.deadlines[1].Load()

@@ -88,7 +88,7 @@ type Scenario struct {
 	// the safety phase and has no faults, so the lock must make progress in it.
 	LivenessTTLs int `json:"liveness_ttls"`
 
-	// Strict makes a limitation fail a random run. A probe has that setting in Probe.
+	// Strict makes a limitation fail a random run. For a probe, Probe.Strict is used instead.
 	Strict bool `json:"strict,omitempty"`
 
 	// Workload describes what the clients do in a random run.

@@ -116,9 +116,9 @@ var (
 		fault.ResetReply:   {Stays, Retries},
 		fault.RetryReply:   {},
 	}
-	// inAcquires replaces some entries of inCalls for the requests of an acquire, which is retried
-	// after more kinds of failure than other calls. An error may leave a record behind too, if an
-	// earlier request of the acquire has written one.
+	// inAcquires is like inCalls, for the requests of an acquire only, and takes precedence over it.
+	// It adds Retries to more effects, because they too can make an acquire fail and leave its record
+	// behind. Even an error reply can, if an earlier request of the acquire has written the record.
 	inAcquires = map[fault.Effect][]Reaction{
 		fault.LoseReply:  {Stays, Retries},
 		fault.ErrorReply: {Stays, Retries},

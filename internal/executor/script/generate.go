@@ -350,9 +350,9 @@ func (s Sequence) lastVerbOf(h Holder) string {
 // Step with these abilities, and a sequence has the same Step for every lock.
 //
 // Abilities.Threads is left out. Every call of A2 is therefore illegal, so a sequence that uses A2
-// has no Step and gets no fault. A fault is aimed at a request by counting the victim's requests, and
-// those of two threads come in no fixed order. A second thread meets a fault in the reaction
-// Overlaps and in continuations instead.
+// has no Step and gets no fault. That is deliberate: a fault is aimed at a request by counting the
+// victim's requests, and the requests of two threads come in no fixed order. The reaction Overlaps
+// and the continuations test a second thread together with a fault instead.
 var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that

@@ -42,9 +42,9 @@ type Probe struct {
 // Second describes the second fault of a probe. Unless it is CutOff, both faults are armed at the
 // same time, and the second fires at a later request.
 type Second struct {
-	// Index identifies, in the name of the probe, the request that the second fault hits. The first
-	// fault may make the victim send additional requests, such as retries. Those that are probed
-	// are numbered from 1, and Index is such a number. It is 0 in CutOff.
+	// Index is used in the probe's name, and says which request the second fault hits. The first
+	// fault may make the victim send additional requests, such as retries. Those that are probed are
+	// numbered from 1, and Index is such a number. It is 0 in CutOff.
 	Index int `json:"index"`
 	// Fault is the second fault itself. Fault.Trigger selects the request at which it fires; Index
 	// plays no part in that. Like the trigger of the first fault, this trigger counts requests from
@@ -54,8 +54,8 @@ type Second struct {
 	Reaction Reaction `json:"reaction,omitempty"`
 }
 
-// CutOff is the second fault that cuts the victim off from the store once the victim has got over
-// the first fault, and before its next renewal.
+// CutOff is a second fault that cuts the victim off from the store. It begins when the victim has
+// got over the first fault, and before the victim's next renewal.
 //
 // The first fault may have made the victim miscalculate the end of its lease. For example, an
 // acquire of c0 loses its reply. c0 tries again, finds its own record, and counts a whole lease from

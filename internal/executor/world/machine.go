@@ -108,8 +108,9 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	return c.Locker(), nil
 }
 
-// moveOut prepares for Open to start the program anew, which is needed after the client has closed
-// its lock. The closed program keeps running until the next close, or until the incarnation ends.
+// moveOut sets the incarnation's current program aside, if there is one, so that Open can start a
+// new one. Open is called again after the client has closed its lock. The program that is set aside
+// keeps running until the next call of moveOut, or until the incarnation ends.
 //
 // Ending the closed program at once would hide a bug. For example, the close of c0 leaves the lock
 // held, and a background thread goes on renewing it. The end of the process would stop that thread,

@@ -51,8 +51,8 @@ type Finding struct {
 	// Skipped is the number of probes that were not run because they contain the script of Run, and so
 	// would only have failed in the same way.
 	Skipped int
-	// Unconfirmed reports that an unrecorded stall could explain the symptom, which has not recurred, or
-	// that the checker could not decide the symptom.
+	// Unconfirmed reports that the symptom may not be the lock's fault. Either an unrecorded stall
+	// could explain it and it has not recurred, or the checker could not decide it.
 	Unconfirmed bool
 	// Accepted reports that the baseline lists all of the finding's IDs.
 	Accepted bool

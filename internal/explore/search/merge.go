@@ -135,7 +135,7 @@ func mergeProperties(a, b []propertyResult) []propertyResult {
 			a[i] = b[i]
 		}
 		if passed && a[i].Verdict == verdict.NotApplicable {
-			a[i].Verdict = verdict.OK // the run with a limitation had no other case, but another run did
+			a[i].Verdict = verdict.OK // the result with the limitation checked no case, but the other passed
 		}
 		a[i].Count = count
 		a[i].Evidence = evidence
@@ -157,7 +157,8 @@ func worse(b, a propertyResult) bool {
 		}
 		return !fails(a)
 	}
-	// Likewise, a limitation is worse than a pass, and better than a failure.
+	// A result with Lacks set has not failed, but only because a limitation excuses what happened. It
+	// too is worse than a pass, and better than a failure.
 	if (a.Lacks == "") != (b.Lacks == "") && !fails(a) && !fails(b) {
 		return b.Lacks != ""
 	}

@@ -50,8 +50,9 @@ func (cp Campaign) AddShard(sum, p *ShardResult, from, seeds int) error {
 	return nil
 }
 
-// checkSeeds returns an error unless p is about exactly the seeds of a shard. first is the campaign's
-// first seed.
+// checkSeeds returns an error if the seeds in p do not match the shard that begins at the offset
+// "from". Seeds may be missing only if the shard was stopped because too many runs got stuck. first
+// is the campaign's first seed.
 func (p *ShardResult) checkSeeds(first uint64, from, seeds int) error {
 	for n := range p.Hashes {
 		if n < from || n >= from+seeds {
@@ -71,8 +72,9 @@ func (p *ShardResult) checkSeeds(first uint64, from, seeds int) error {
 	return nil
 }
 
-// checkVerdicts returns an error if the properties of p, which decide the verdict, contradict its
-// lists of seeds, from which the report is made.
+// checkVerdicts returns an error if the properties of p contradict its lists of failed and
+// undecided seeds. The two must agree, because the verdict comes from the properties, and the
+// report from the lists.
 func (p *ShardResult) checkVerdicts() error {
 	var properties []verdict.Property
 	for _, r := range p.Properties {
@@ -150,8 +152,9 @@ func (cp Campaign) Merge(ctx context.Context, shards *ShardResult) (*Summary, er
 }
 
 // rerun simulates again the runs that the summary of p shows but that p lacks, because a shard from
-// another process has only their seeds. It stores the runs in p. It returns an error if a run has a
-// different trace hash or verdict than it had in its shard, because it is then not the same run.
+// another process has only their seeds. It stores the runs in p. It returns an error if a run
+// differs from the one in its shard: in its trace hash, in whether it fails, or in which properties
+// were checked.
 func (cp *Campaign) rerun(ctx context.Context, p *ShardResult) error {
 	for _, seed := range p.shown(cp.First) {
 		if p.runs[seed] != nil {

@@ -148,8 +148,9 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 // causeOf returns the fault of p as the beginning of a title, such as "A partition in a standby". The
 // contract c says whether the application's lock has a lease.
 func causeOf(p script.Probe, c history.Contract) string {
-	// The lock's requests are all those that are not known to be work. They are called renewals only
-	// if there is a lease to renew, and if they do not simply make up the rest of a job.
+	// The lock's requests are all those that are not known to be work. Call them renewals only if the
+	// lock has a lease, and the application is not a job. The requests of a job may have any other
+	// purpose.
 	renews := c.Lease == history.Renewed && !p.Profile.Work.Job
 	cause := cmp.Or(faultinfo.Noun(p.Fault), "a start without any fault")
 	switch {

@@ -59,7 +59,9 @@ func MeasureCrash(
 	// ready.
 	mayNotBeReady := takeover == 0 && !m.Work.Job && !crash.Outcome.StandbyTookLock
 	if mayNotBeReady && strict {
-		// The missed takeover will be reported as a violation, which needs a second sighting.
+		// With --strict, the missed takeover is reported as a violation even if a later crash has a
+		// takeover. Play the same crash once more, because that violation is confirmed only if it
+		// recurs.
 		if _, _, err := crashLeader(ctx, play, s, *m); err != nil {
 			return nil, err
 		}

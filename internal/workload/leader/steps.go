@@ -92,8 +92,9 @@ func (g *group) watch(hit ...*replica.Replica) {
 		return max(s.Asked, s.Progress) < since
 	}
 	g.Until(g.WorkLimit(), func() bool { return !slices.ContainsFunc(hit, away) })
-	// Leave time for a takeover, and for the former leader to notice that it has lost the lock.
-	// Use Until, whose limit leaves out stalls, because a replica that cannot run shows no mistake.
+	// Leave time for a takeover, and for the former leader to notice that it has lost the lock. Wait
+	// with Until, which does not count stalls, because a replica can make no mistake while it is
+	// stalled.
 	g.Until(timing.Beyond(max(g.lease, m.Takeover.D(), m.RenewEvery.D())+m.Work.Every.D()), func() bool { return false })
 	// In the end, some replica must still be working.
 	g.awaitWork(g.Replicas()...)
@@ -107,19 +108,21 @@ func (g *group) watchSurvivor(victim, contender *replica.Replica) {
 	m := g.probe.Profile
 	healed := g.Now()
 	g.watch(victim)
-	// A process that has exited is replaced by a new one, which is a standby like any other. So the
-	// replicas of a job need no test either.
+	// Only a process that has lived through the fault needs the test. One that has exited is replaced
+	// by a new one, which is a standby like any other. The processes of a job exit all the time.
 	survives := func() bool {
 		return !m.Work.Job && victim.Status().Exits == 0 && faultinfo.Impact(g.probe.Fault) != faulttable.Kills
 	}
-	// If no standby takes over from a dead leader even without a fault, the test would only repeat that.
+	// Skip the test if no standby took over when the measurement crashed the leader. It would only
+	// show that failure again.
 	takesOver := m.Takeover > 0 && !m.Permanent
 	if !g.Fired() || !survives() || !takesOver || victim.Status().Progress > contender.Status().Progress {
 		return
 	}
-	// The victim may need its leader for as long as a new standby does.
+	// The victim is now a standby, and may need as long as a new one to get ready for a takeover.
 	g.Wait(healed + m.Work.Ready.D() - g.Now())
-	// After a shorter gap in its work, the victim would count as having led all the time.
+	// Wait until the victim has done no work for longer than limits.LongestWorkGap. If it worked
+	// again sooner, the checker would assume that it had led all along, beside the contender.
 	g.Wait(victim.Status().Progress + timing.Beyond(limits.LongestWorkGap(m.Work, g.lease)) - g.Now())
 	if survives() {
 		g.Kill(contender)

@@ -9,8 +9,9 @@ import (
 	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
-// faultStep plays the step in which the probe's fault is to begin. It arms the probe's faults, and
-// runs the function "body" as the step with the given name.
+// faultStep plays the step in which the probe's fault is to begin. It arms the first fault, and the
+// second if that is aimed at a request. (script.CutOff is armed later; see cutOff.) It then runs
+// the function "body" as the step with the given name.
 func (p *player) faultStep(name string, body func()) {
 	// If the victim was restarted and still needs its warm-up, do that now. The fault would otherwise
 	// hit a request of the warm-up.

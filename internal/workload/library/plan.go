@@ -57,7 +57,9 @@ type planner struct {
 	// at them already. A key is the name of an operation, such as "SET", or a text such as "retry of
 	// SET in acquire".
 	covered map[string]bool
-	// cutAfter and releasedAfter have the survivals for which planSurvivors has planned each of its follow-ups.
+	// planSurvivors plans two kinds of follow-up: one cuts the victim off, and in the other the
+	// victim releases. cutAfter and releasedAfter have the survivals (see that type) that have
+	// already got the first kind and the second.
 	cutAfter, releasedAfter map[survival]bool
 }
 
@@ -118,6 +120,7 @@ func (e *planner) explore(ctx context.Context) error {
 		}
 		e.discoverLossSignal()
 	}
+	// Run the probes that the last call of discoverLossSignal has made start over.
 	if err := e.RunAll(ctx); err != nil {
 		return err
 	}
@@ -137,8 +140,8 @@ func (e *planner) explore(ctx context.Context) error {
 // From now on each process has only one client at a time, although it may still serve one probe
 // after another (executor.Reused).
 //
-// The samples that accuse the lock are kept, so that adoptSamples checks them with the final profile,
-// and has their probes repeated.
+// The samples that show a possible violation are kept. adoptSamples later checks them again with
+// the final profile, and has their probes repeated.
 func (e *planner) startOver() {
 	accusing := e.Reset()
 	e.Placement = executor.Reused

@@ -1,8 +1,8 @@
 package library
 
-// This file tests what the lock declares. A declaration excuses some failures, and removes the probes
-// that make no sense for such a lock, so a wrong declaration can hide any number of bugs. The
-// exploration is therefore incomplete if the lock contradicts a declaration.
+// This file tests what the lock declares. A declaration excuses some failures, and removes the
+// probes that make no sense for such a lock, so a wrong declaration can hide any number of bugs. So
+// if the lock contradicts a declaration, the exploration is marked as incomplete, and cannot pass.
 //
 // Some contradictions are left to the checker, which reports them as violations. These are a lease
 // that ends sooner than declared, and one that should end but never does.
@@ -40,7 +40,8 @@ const declareExpiry = `declare it "renewed" or "fixed", and give its length with
 func (e *planner) contradict(how string) {
 	if how != "" {
 		e.Incomplete = how
-		// The summary shows e.Incomplete only if there is no violation, and only when all probes have run.
+		// Tell the user at once. The summary comes only when all probes have run, and shows
+		// e.Incomplete only if there is no violation.
 		e.Notify(strings.ToUpper(how[:1]) + how[1:] + ".")
 	}
 }
@@ -82,11 +83,11 @@ var timerless = map[history.LeaseKind]string{
 	history.Permanent:  "permanent",
 }
 
-// statedExpiry returns a request in r by which the victim has made the server expire the lock's
-// record, or the zero Request if it knows of none.
+// statedExpiry returns a request in r with which the victim has given the lock's record an expiry,
+// such as "SET lock-1 id PX 1000". It returns the zero Request if it finds none.
 //
-// It knows of none if the victim's requests have several different words with the name of the lock,
-// such as "lock-1" and "lock-1:waiters". The key that expires may then be another than the record.
+// It also returns the zero Request if the name of the lock occurs in several different keys, such
+// as "lock-1" and "lock-1:waiters". The key that expires might then not be the record.
 func statedExpiry(r *executor.Result) (stated wire.Request) {
 	grant := firstReturn(r, script.Victim)
 	if !isGrant(grant) {
@@ -114,8 +115,9 @@ func statedExpiry(r *executor.Result) (stated wire.Request) {
 	return stated
 }
 
-// wrongSharing is the part of e.contradiction that concerns Contract.SharedByThreads. If the threads
-// of a client exclude each other, that declaration would excuse any race between them.
+// wrongSharing is the part of e.contradiction that concerns Contract.SharedByThreads. A lock that
+// refuses a second thread is meant to exclude threads. The declaration would then excuse a race
+// that lets two of them in.
 func (e *planner) wrongSharing() string {
 	samples := ofScript(e.samples, script.Threads)
 	shares := func(r *executor.Result) bool { return workload.Shows(r, verdict.SharedByThreads) }
@@ -142,17 +144,18 @@ func (e *planner) wrongFencing() string {
 	return ""
 }
 
-// testLeaseKind tests that no timer ends a lease whose kind says so. Few requests show an expiry, so
-// it takes a probe to find out:
+// testLeaseKind tests that a lease does not expire if it is declared permanent, or to end with its
+// connection. The requests seldom show whether there is an expiry, so it takes a probe to find out:
 //
 //   - A permanent lease must outlast the crash of its holder.
 //   - A connection lease must outlast a pause of its holder, which leaves the connection open. The
 //     pause is longer than a takeover after a crash. So if a timer freed the lock of the crashed
 //     holder, that timer also ends the lease during the pause.
 //
-// testLeaseKind must be called after the selected probes have run. A complete plan includes these two
-// probes. If the user's selection leaves the probe out, testLeaseKind runs it anyway, unless the
-// exploration cannot pass any more. With a baseline it can pass despite a violation.
+// testLeaseKind must be called after the selected probes have run. A complete plan includes the
+// probe that it needs. If the user's selection leaves that probe out, testLeaseKind runs it anyway,
+// unless the exploration can no longer pass. That is so if the exploration is incomplete, or if it
+// has a violation and there is no baseline that might accept it.
 func (e *planner) testLeaseKind(ctx context.Context) error {
 	kind := e.contract().Lease
 	if timerless[kind] == "" {
@@ -183,15 +186,18 @@ func (e *planner) testLeaseKind(ctx context.Context) error {
 	}
 	switch r := x.Result(); {
 	case r == nil && kind == history.Connection && e.Unsupported[probe.FaultName()] != "":
-		// No run could do better. For example, a client in this process cannot be paused.
+		// The pause cannot be injected, for example because the client runs in this process. Running
+		// again would not help, so do not mark the exploration as incomplete.
 		e.NoteNotTested("the declared kind of lease", "the holder cannot be paused")
 	case r == nil:
 		e.Incomplete = cmp.Or(e.Incomplete, "the declared kind of lease was not tested, because the probe "+probe.Name()+" did not run")
 	case kind == history.Permanent:
-		// The checker reports a takeover.
+		// If there was a takeover, the checker has reported it. Only record how long the lock stayed
+		// taken.
 		e.Profile.Outlasted = scenario.Duration(takenAfterCrash(r))
 	case takenDuringPause(r):
-		// The checker sees two holders, unless the lock gives its holder a deadline.
+		// The checker reports this as two holders only if the lock gives its holder no deadline. So
+		// record the contradiction here.
 		e.contradict("the lease is declared to end with its connection, but it ended while its holder was only paused; " + declareExpiry)
 	}
 	return nil

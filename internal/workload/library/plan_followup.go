@@ -18,9 +18,10 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// mayBeFollowed reports whether p is the sort of probe that gets follow-ups. Such a probe has one
-// fault and no continuation. It must also be able to share its processes and its server with other
-// probes (see needsOwn), because its many follow-ups would otherwise cost too much.
+// mayBeFollowed reports whether p is the sort of probe that gets follow-ups from planContinuations
+// and planSecondFaults. (planSurvivors uses maySurvive instead.) Such a probe has one fault and no
+// continuation. It must also be able to share its processes and its server with other probes (see
+// needsOwn), because its many follow-ups would otherwise cost too much.
 func mayBeFollowed(p script.Probe) bool {
 	single := p.Point.Step != "" && !p.IsFollowUp()
 	// A probe with the reaction script.Overlaps gets no follow-ups, because its victim already makes
@@ -37,9 +38,10 @@ func withstood(x workload.Planned) bool {
 // retries reports whether the victim of x retries its call after the fault.
 func retries(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
 
-// The method parents returns the probes from which follow-ups are derived. The order matters: if
-// several parents leave the clients in the same state, or make the victim send the same kind of
-// request, only the first of them gets the follow-ups for that state or request.
+// The method parents returns the probes from which planContinuations and planSecondFaults derive
+// follow-ups. The order matters: if several parents leave the clients in the same state, or make
+// the victim send the same kind of request, only the first of them gets the follow-ups for that
+// state or request.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool {
 		return withstood(x) && mayBeFollowed(x.Probe()) && !e.passedByChance(x.Probe())
@@ -86,7 +88,8 @@ func (e *planner) planContinuations(all bool) {
 	for _, x := range e.parents() {
 		p := x.Probe()
 		s := x.Result().Outcome.Situation
-		// After a retry, a continuation would begin in another situation than s; see script.Retries.
+		// Skip a parent with a retry. Its situation s was recorded after the contender's acquire, but a
+		// continuation would come directly after the retry; see script.Retries.
 		if s == nil || retries(x) {
 			continue
 		}
@@ -171,8 +174,9 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	}
 }
 
-// A survival is a fault after which the victim had the lock, and the step in which that fault began.
-// Parents with the same survival are expected to leave the victim with the same kind of lease.
+// A survival describes a fault after which the victim had the lock: the fault itself, and the step
+// in which it began. Parents with the same survival are expected to leave the victim's lease in the
+// same state.
 type survival struct {
 	step string
 	fault.Fault
@@ -186,7 +190,8 @@ type survival struct {
 // held. So the follow-ups end the lease in each of the two possible ways:
 //
 //   - If the lease is renewed, the victim is cut off, and must stop relying on the lease before it
-//     expires; see script.CutOff. A fixed lease has expired in the parent already.
+//     expires; see script.CutOff. A fixed lease needs no such follow-up, because it expires in the
+//     parent.
 //   - If the victim has retried its acquire, it releases at once, and the lock must be free. For
 //     example, an acquire of c0 fails but leaves its record. A reentrant lock takes the retry for a
 //     reentry, and is still held after the release.
@@ -220,7 +225,8 @@ func (e *planner) planSurvivors() {
 	}
 }
 
-// addFirst plans the follow-up p, unless the set "done" has its parent's survival s. It adds s to that set.
+// addFirst plans the follow-up p, unless the set "done" has its parent's survival s. It adds s to
+// that set.
 func (e *planner) addFirst(done map[survival]bool, s survival, p script.Probe) {
 	if !done[s] && e.selectsFollowUp(p) {
 		e.Add(p)
@@ -229,12 +235,13 @@ func (e *planner) addFirst(done map[survival]bool, s survival, p script.Probe) {
 }
 
 // maySurvive reports whether p is the sort of probe that planSurvivors follows up. Such a probe has
-// one fault, and a reaction that leaves the victim's call or lease alone.
+// one fault, and its victim either retries, or makes no further call during the fault.
 func maySurvive(p script.Probe) bool {
 	if !p.HasFault() || p.IsFollowUp() {
 		return false
 	}
-	// Probes that disturb the server run one at a time, so they are followed up only after a retry.
+	// Probes that disturb the server run one at a time, which is slow. So such a probe is followed up
+	// only if its reaction is script.Retries.
 	leftAlone := (p.Reaction == script.Stays || p.Reaction == script.Brief) && !disturbsServer(p)
 	return leftAlone || p.Reaction == script.Retries
 }

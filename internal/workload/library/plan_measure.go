@@ -46,7 +46,8 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 func (e *planner) measure(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
-			// A report would present half a profile as a fact, and say that the lease is not renewed, for example.
+			// Discard the unfinished profile. A report would take its zero fields for facts, and say that
+			// the lease is not renewed, for example.
 			e.Profile = history.Profile{}
 		}
 	}()
@@ -111,8 +112,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
 	e.Profile = m
 	longest = limits.TakeoverLimit(m, ttl.D())
-	// expires is true if the lock itself says that its lease ends. The requests are consulted only if no
-	// kind of lease is declared, so that the lock is not advised to declare a permanent one.
+	// expires is true if the lock itself says that its lease ends, by a deadline or in its requests.
+	// The requests count only if no kind of lease is declared. Such a lock would otherwise be taken
+	// for permanent if its takeover is slow, and the user would be advised to declare it so.
 	expires := m.Deadline || kind == "" && statedExpiry(results[0]).Lease > 0
 	var outlasted time.Duration
 	// Crash a holder, and time the takeover. If the lease is declared permanent, that would delay all

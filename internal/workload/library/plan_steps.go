@@ -163,8 +163,8 @@ func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 		workload.Judge(ctx, r)
 		x := e.Find(r.Scenario.Probe.Script)
 		isFinal := slices.Contains(final, r)
-		// Adopt a final sample if its probe still needs a run. Adopt any sample that accuses the lock, because
-		// a later run might not show the same again.
+		// Adopt a final sample if its probe still needs a run. Adopt any sample that shows a possible
+		// violation, because a later run might not show the same again.
 		if workload.Accuses(r) || isFinal && x != nil && !x.Decided() {
 			e.Adopt(r)
 		}

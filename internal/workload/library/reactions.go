@@ -77,7 +77,8 @@ func (p *player) takeOver() {
 }
 
 // contend lets the contender acquire the lock during a fault that holds the victim up, and then
-// ends the fault. If the victim is to be cut off, that happens in place of the contender's acquire.
+// ends the fault. If the probe's second fault is script.CutOff, contend begins that fault instead,
+// which halts the player.
 func (p *player) contend() {
 	// End the contender's acquires from the script, and begin a new one.
 	p.release(p.of[contender]...)
@@ -107,7 +108,8 @@ func (p *player) contend() {
 // goOn is like contend, for a fault that has ended or that does not hold the victim up. It first
 // lets the victim's call go on.
 func (p *player) goOn() {
-	// The cut must come before the next renewal, so there is no time for anything else.
+	// script.CutOff must begin before the victim's next renewal, so go straight to contend, which
+	// begins it.
 	if p.probe.Second == script.CutOff {
 		p.contend()
 		return
@@ -231,9 +233,10 @@ func (p *player) overlap() {
 	p.settle()
 }
 
-// retry plays the reaction Retries. It lets the victim's call come to an end, and ends the fault. If
-// the victim is then left without the lock, for example after an error, it tries the lock again as
-// the same caller. The rest is as in contend, unless the probe has a continuation.
+// retry plays the reaction Retries. It lets the victim's call come to an end, and ends the fault.
+// If the victim is then left without the lock, for example after an error, it tries the lock again
+// as the same caller. If the probe has a continuation, that follows at once. Otherwise the victim
+// keeps any lease that it got, and retry calls contend.
 //
 // For example, an acquire of c0 writes its record, but fails because the reply is lost. c0 tries
 // again, finds its own record, and counts that as a grant. The library must then renew the record.
@@ -257,9 +260,10 @@ func (p *player) retry() {
 	}
 }
 
-// aimCutOff arms the probe's second fault at the victim's next renewal, if that fault is
-// script.CutOff and the first fault is still delaying a renewal. The next renewal may be overdue by
-// now. The victim then sends it as soon as the delay ends, and cutOff would come too late.
+// aimCutOff is called just before a brief delay of a renewal ends. If the probe's second fault is
+// script.CutOff, aimCutOff arms it to fire at the victim's next renewal. That renewal may be
+// overdue by now. The victim then sends it as soon as the delay ends, and cutOff would come too
+// late. In any other probe, aimCutOff does nothing.
 func (p *player) aimCutOff() {
 	delaysRenewal := p.first.AtRequest() && p.probe.FindStep().Holds()
 	if p.probe.Second == script.CutOff && delaysRenewal && !p.halted() {
@@ -271,9 +275,10 @@ func (p *player) aimCutOff() {
 // cutOff begins the probe's second fault if that is script.CutOff and aimCutOff has not armed it. The
 // fault halts the player.
 //
-// cutOff first waits until the victim has got over the first fault and rests, because a library may
-// miscalculate its lease only when it repeats the request that the fault has hit. It is not known
-// how many requests that takes, so the cut cannot be aimed at one.
+// cutOff first waits until the victim has got over the first fault, and has been quiet for a
+// moment; see untilRest. It must not begin sooner, because a library may miscalculate its lease
+// only when it repeats the request that the fault has hit. It is not known how many requests that
+// takes, so the fault cannot be aimed at one of them.
 func (p *player) cutOff() {
 	if p.probe.Second != script.CutOff || p.second.armed() {
 		return

@@ -110,7 +110,8 @@ func (p *player) handOver(a *executor.Acquisition) {
 	p.release(p.rival())
 }
 
-// expire lets the contender take over the lock from a holder that has crashed.
+// expire crashes a holder, and lets the contender take over the lock. If the lease is declared
+// permanent, it tests that no takeover comes.
 func (p *player) expire() {
 	p.acquire(victim)
 	restart := p.kill()
@@ -134,9 +135,9 @@ func (p *player) expire() {
 		p.awaitGrant(next)
 		return
 	}
-	// The time of a takeover is unknown, so this run measures it. Meanwhile the observer keeps
-	// trying the lock. Each refusal shows that the crashed holder's lease has lasted until then,
-	// which gives a lower bound for the length of a lease.
+	// Wait for a takeover, whose time is unknown, or which should not come at all. Meanwhile the
+	// observer keeps trying the lock. Each refusal shows that the crashed holder's lease has lasted
+	// until then, which gives a lower bound for the length of a lease.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
 	p.repeat(p.countdown(limit), taken, func() {

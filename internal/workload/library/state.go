@@ -261,8 +261,9 @@ func (p *player) recoveredAt() (time.Duration, bool) {
 	return 0, false
 }
 
-// untilRest returns how much longer the victim must at least stay quiet to count as resting: it has
-// got over the first fault, has no call in progress, and is between two renewals.
+// untilRest returns how much longer to wait, at least, until the victim rests. The result is 0 or
+// less if it rests now. The victim rests if it has got over the first fault, has no call in
+// progress, and has sent and received nothing for timing.Rest. It is then between two renewals.
 func (p *player) untilRest() time.Duration {
 	var last wire.Request
 	if sent := p.requests(victim, p.began); len(sent) > 0 {

@@ -78,8 +78,9 @@ func override(r *executor.Result, name string, status verdict.Status, detail str
 
 // innermostFrame returns a phrase such as "in example.com/mylock.(*Lock).Acquire", which names the
 // function in which the subject is probably stuck. The parameter is a dump of goroutine stacks.
-// innermostFrame picks the first function whose package path has a slash, and so skips the frames of
-// packages such as runtime, sync and time. It also skips the packages that implement those.
+// innermostFrame picks the first function whose package path has a slash, and so skips the frames
+// of packages such as runtime, sync and time. It also skips the standard packages under internal/
+// and runtime/.
 func innermostFrame(stack string) string {
 	for line := range strings.Lines(stack) {
 		line = strings.TrimSpace(line)

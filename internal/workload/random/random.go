@@ -50,8 +50,8 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 }
 
 // Explain returns a result like r, with the requests that led to r's violation in the field
-// Requests. A simulated run does not log requests by default, because that is slow. So Explain
-// simulates r's scenario again with logging.
+// Requests. A simulated run does not keep its requests by default, because logging them in full is
+// slow. So Explain simulates r's scenario again with logging.
 //
 // Explain returns r itself if r has no violation. It also does so if the run was live, got stuck or
 // was interrupted, because such a run cannot be repeated exactly. Finally, it returns r if the
@@ -79,9 +79,10 @@ type Runner struct {
 	// StuckAfter is how long, in real time, a simulated subject may run without yielding to the
 	// simulator before it counts as stuck. Zero selects the default of sim.Config.
 	StuckAfter time.Duration
-	// LogRequests makes a simulated run log its requests, so that a result with a violation has
-	// Requests. Logging slows the simulation. A live run logs its requests whether or not
-	// LogRequests is set.
+	// LogRequests makes a simulated run log its requests in full, so that a result with a violation
+	// has Requests. That slows the simulation. Without it, the run logs only an outline for the
+	// checker (world.LogOutline). A live run logs its requests in full whether or not LogRequests is
+	// set.
 	LogRequests bool
 }
 

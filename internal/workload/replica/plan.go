@@ -34,8 +34,9 @@ type PlayFunc func(scenario.Scenario) (*executor.Result, error)
 // the work. The function sets s.Probe itself.
 //
 // If no replica takes over, the others may not have been ready yet when the crash came. So a
-// CrashFunc may try again with a later crash. If the parameter "strict" is true, which means that the user
-// gave --strict, it must first repeat the early crash, so that the missing takeover can be confirmed.
+// CrashFunc may try again with a later crash. If the parameter "strict" is true, which means that
+// the user gave --strict, it must first repeat the early crash, so that the missing takeover can be
+// confirmed.
 type CrashFunc func(
 	ctx context.Context, play PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
 ) (*executor.Result, error)
@@ -179,21 +180,22 @@ func (e *Planner) noteFailsIfHeld() {
 	}
 }
 
-// adoptCalm makes sure that what the run without a fault has shown is reported, even if no later run shows it
-// again.
+// adoptCalm adopts the run without a fault if it shows a possible violation. That violation is then
+// reported even if no later run shows it again.
 func (e *Planner) adoptCalm() {
 	if workload.Accuses(e.Calm) {
 		e.Adopt(e.Calm)
 	}
 }
 
-// adoptCrashes does the same for the runs with a crash.
+// adoptCrashes is like adoptCalm, for the measurement's runs with a crash.
 func (e *Planner) adoptCrashes() {
 	for _, r := range e.Crashes {
 		// A missing takeover is a violation only in the last of these runs. In an earlier run, the surviving
 		// replica may not have been ready yet.
 		missed := r != e.crash && excuseMissingTakeover(r)
-		// If the replica was later given more time, and then took over, the user who gave --strict wants to know.
+		// tooEarly means that the takeover was missed, and that the measurement then had to give the
+		// replica more time. With --strict, such a run is reported too.
 		tooEarly := missed && e.Strict && r.Scenario.Probe.Profile.Work.Ready < e.Profile.Work.Ready
 		if workload.Accuses(r) || tooEarly {
 			e.Adopt(r)
@@ -201,13 +203,13 @@ func (e *Planner) adoptCrashes() {
 		if tooEarly {
 			x := e.Add(*r.Scenario.Probe)
 			x.SetOptional(false)
-			e.Repeat(x) // with the longer time
+			e.Repeat(x) // the repetition uses the final profile, which has the longer time
 		}
 	}
 }
 
-// excuseMissingTakeover regrades the symptom verdict.Stuck of r as a warning, and reports whether r has that
-// symptom.
+// excuseMissingTakeover regrades the symptom verdict.Stuck of r as a warning, and reports whether r
+// has that symptom.
 func excuseMissingTakeover(r *executor.Result) bool {
 	symptoms := r.Verdict.Symptoms
 	i := slices.IndexFunc(symptoms, func(s verdict.Symptom) bool { return s.Kind == verdict.Stuck && s.Violates() })

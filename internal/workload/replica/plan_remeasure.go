@@ -44,9 +44,12 @@ func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
 }
 
 // untilUnspoiled calls the function "measure" until its result is not spoiled, and returns the last
-// result. It gives up after workload.Attempts runs. It also gives up if the run without a fault accuses
-// the application, because only the last such run is reported. The probes then still run, and may find
-// a violation, but the verdict can no longer be OK.
+// result. It gives up after workload.Attempts calls. It also gives up if a spoiled run without a
+// fault shows a possible violation, because a repetition would replace that run in e.Calm, and so
+// hide the violation.
+//
+// When it gives up, it marks the exploration as incomplete. The probes still run, and may find a
+// violation, but the verdict can no longer be OK.
 func (e *Planner) untilUnspoiled(
 	ctx context.Context, measure func() (*executor.Result, error), spoiled func(*executor.Result) bool,
 ) (*executor.Result, error) {
@@ -66,11 +69,12 @@ func (e *Planner) untilUnspoiled(
 	}
 }
 
-// spoilsProfile reports whether stalls have spoiled the profile that the run without a fault has measured.
+// spoilsProfile reports whether stalls have spoiled the profile that the run without a fault has
+// measured.
 func spoilsProfile(calm *executor.Result) bool {
 	m := calm.Scenario.Probe.Profile
-	// If a leader seems to renew less often than its lease ends, the checker assumes that it has missed
-	// some renewals, and does not look for work after the end of the lease.
+	// A stall can make the time between renewals seem longer than the lease. The checker would then
+	// assume that some renewals go unseen, and would not look for work after the end of the lease.
 	known := calm.Params.Contract.Lease == history.Renewed
 	hidesRenewals := known && m.RenewEvery.D() >= calm.Params.TTL && workload.Stalled(calm)
 	return hidesRenewals || inflates(calm, m.Work.Every.D()) || inflates(calm, max(m.Work.Startup, m.Work.Ready).D())

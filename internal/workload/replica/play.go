@@ -252,9 +252,11 @@ func (g *Group) record() (*executor.Result, error) {
 	return r, nil
 }
 
-// markTimeouts sets TimedOut on the failed exit of each process in h that sent a request and got no
-// reply in time. The checker needs that to tell whether a stall can explain the failure. An
-// application's own timeouts are unknown, so they are assumed to be as long as its lease.
+// markTimeouts looks in h for the processes that exited with an error. It sets TimedOut on such an
+// exit if a request of that process got its reply late, or not at all. The checker needs that to
+// tell whether a stall can explain the failure. An application's own timeout is unknown, and is
+// assumed to be its lease. A reply is late if it took more than limits.RequestHeadroom of that
+// time.
 func markTimeouts(h history.Events, requests []wire.Request, lease time.Duration) {
 	started := map[int]time.Duration{} // by client: when its latest process started
 	for i, e := range h {

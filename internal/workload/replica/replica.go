@@ -55,7 +55,8 @@ type State struct {
 	Failures int
 	// Started is when the replica's latest process started.
 	Started time.Duration
-	// Asked is when the replica last sent one of the lock's requests.
+	// Asked is when the replica last sent one of the lock's requests, or when the server last pushed
+	// a message to it.
 	Asked time.Duration
 	// Progress is when the replica last did a unit of work or began a task. Some jobs, such as a
 	// migration, do their work only once, and later processes find nothing to do. The successful exit

@@ -2,14 +2,15 @@ package tasks
 
 // This file finds the time by which each task has been acknowledged.
 //
-// Nothing says which request is the acknowledgment. For example, a replica may store a task's result at
-// once under the task's ID, and acknowledge the task seconds later with a request that has only a
-// position in a log. To take the first request for the acknowledgment would get a correct queue
-// accused. So a task counts as acknowledged only when its process has since sent every kind of request
-// that could be the acknowledgment.
+// Nothing says which request is the acknowledgment. For example, a replica may store a task's
+// result at once under the task's ID, and acknowledge the task seconds later with a request that
+// has only a position in a log. Suppose that the first request counted as the acknowledgment, and
+// the replica crashed between the two. The queue would rightly deliver the task again, and the
+// checker would report that as a violation. So a task counts as acknowledged only when its process
+// has since sent every kind of request that could be the acknowledgment.
 //
-// Those kinds are learned in the first run, which has no fault. What a replica sends only because of a
-// fault is not how it acknowledges its tasks.
+// Those kinds (see requests.go) are learned in the first run, which has no fault. In a later run, a
+// request that only the fault has caused might be mistaken for an acknowledgment.
 
 import (
 	"cmp"
@@ -31,7 +32,8 @@ type candidate struct {
 	named bool
 	// prompt reports that the requests usually come right at the end of a task run.
 	prompt bool
-	// poll reports that a process may send such a request before it has finished any task.
+	// poll reports that some process has sent such a request before it had finished any task. The
+	// requests may then be mere polls.
 	poll bool
 }
 
@@ -51,8 +53,9 @@ func (x *traffic) acknowledgments(kinds []string) (events history.Events) {
 		for _, c := range candidates {
 			at = max(at, x.completed(c, r))
 			if !c.named {
-				// The request may commit a position in a log, which cannot pass an unfinished task. For
-				// example, c0 begins a and then b, and finishes b first. No commit covers b until a is done.
+				// A request that names no task may commit a position in a log, which acknowledges all tasks
+				// up to that position. For example, c0 begins the task a and then b, and finishes b first.
+				// It cannot commit the position of b until a is done too.
 				at = max(at, x.completed(c, x.lastToEnd(r)))
 			}
 		}
@@ -81,8 +84,8 @@ func (x *traffic) lastToEnd(r taskRun) taskRun {
 	return last
 }
 
-// nextEnd returns the earliest time at which the process of r can have finished its next task after r.
-// It returns history.Forever if the process finished no more tasks.
+// nextEnd returns when the process of r finished its next task after r, at the earliest; see
+// earliestEnd. It returns history.Forever if the process finished no more tasks.
 func (x *traffic) nextEnd(r taskRun) time.Duration {
 	end := history.Forever
 	for _, other := range x.runs {
@@ -98,14 +101,16 @@ func (x *traffic) nextEnd(r taskRun) time.Duration {
 func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 	from := r.To
 	if c.named || c.prompt {
-		// The request may have overtaken the line that reports the end of the task. A request that a
-		// timer sends at that moment may instead have missed the task, and so does not count.
+		// The end of a task may be recorded late, so accept a request that seems to come just before
+		// it. That is not safe for the other candidates, which a timer may send. Such a request may
+		// really have come before the end, and then does not cover the task.
 		from = r.earliestEnd()
 	}
 	until := history.Forever
 	if c.prompt && !c.named && !c.poll {
-		// Each task gets a request of its own, which may carry a handle in place of the ID. For example,
-		// c0's request for the task a is lost. Its request after the task b does not make up for that.
+		// Each task gets a request of its own, which may identify the task by something other than its
+		// ID. So the request must come before the next task ends. For example, c0's request for the
+		// task a is lost. Its request after the task b does not acknowledge a.
 		until = x.nextEnd(r)
 	}
 	for _, q := range c.requests {
@@ -132,11 +137,12 @@ func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
 func (q *request) follows(r taskRun) bool { return q.process == r.Process && r.earliestEnd() <= q.Sent }
 
 // acknowledgingKinds returns the kinds of requests that could acknowledge a task. It returns nil if
-// none of them is likely to, so that the acknowledgment has not been seen. The traffic must be that of
-// a run without faults.
+// all of them may be mere polls, because the real acknowledgment has then probably not been seen.
+// The traffic must be that of a run without faults.
 func (x *traffic) acknowledgingKinds() []string {
 	ended := x.endedRuns()
-	// The acknowledgments of the later task runs may still be to come.
+	// Judge by the first half of the task runs, because the later ones may not have been acknowledged
+	// yet.
 	early := ended[:(len(ended)+1)/2]
 	var kinds, heartbeats []string
 	likely := false // whether some kind is sent only by processes that have finished a task
@@ -148,7 +154,8 @@ func (x *traffic) acknowledgingKinds() []string {
 		}
 		switch {
 		case x.byKind[kind][0].Pushed, !mostly(early, followed):
-			// Most tasks do without such a request. For example, c0 loads a script after its first task.
+			// The replica did not send this kind itself, or most tasks are not followed by it. For
+			// example, c0 loads a script only once, after its first task.
 		case !c.named && mostly(c.requests, x.namesUnfinishedTask):
 			heartbeats = append(heartbeats, kind)
 		default:
@@ -160,8 +167,9 @@ func (x *traffic) acknowledgingKinds() []string {
 	if !likely {
 		return nil
 	}
-	// A request that mentions an unfinished task seems to renew its claim. But it may also acknowledge
-	// all tasks before that one. So leave it out only if the queue acknowledges tasks by their IDs.
+	// The heartbeats are the kinds that mention an unfinished task, and so seem to renew its claim.
+	// But such a request may instead give a position in a log, and acknowledge all tasks before that
+	// one. So leave the heartbeats out only if another kind acknowledges tasks by their IDs.
 	if !named {
 		return slices.Concat(kinds, heartbeats)
 	}
@@ -182,9 +190,9 @@ func getsReplies(requests []*request) bool {
 	return slices.ContainsFunc(requests, func(q *request) bool { return q.Reply != "" || q.Answered > 0 })
 }
 
-// namesEndedTasks reports whether most of the given requests, which are of one kind, mention a task that
-// their process has finished since its previous request of that kind. A number that equals the ID of
-// some older task is probably something else.
+// namesEndedTasks reports whether most of the given requests, which are of one kind, mention a task
+// that their process has finished since its previous request of that kind. Older tasks do not
+// count, because a number that equals an old ID is probably a coincidence.
 func (x *traffic) namesEndedTasks(requests []*request, ended []taskRun) bool {
 	previous := map[int]time.Duration{} // by client
 	return mostly(requests, func(q *request) bool {

@@ -1,8 +1,8 @@
 package tasks
 
-// This file finds the claim of each task. A replica has to learn a task's ID from the server, so the
-// claim is the request whose reply tells the replica that ID. If no reply shows the ID, the history
-// gets no claim, and the checker assumes an early one.
+// This file finds the claim of each task. A replica has to learn a task's ID from the server, so
+// the claim is the request whose reply tells the replica that ID. If no reply shows the ID, the
+// history gets no claim, and the checker must allow for a claim long before the task began.
 
 import (
 	"cmp"
@@ -13,8 +13,9 @@ import (
 	"github.com/lockproof/lockproof/internal/worklog"
 )
 
-// tells reports whether q tells its process the ID of the task t, which q itself does not mention.
-// The arguments of a pushed message do not count, because the process did not send them.
+// The method "tells" reports whether q tells its process the ID of the task t: the reply has the
+// ID, and the request does not. For a message that the server has pushed, only the reply matters,
+// because the process sent no request.
 func (x *traffic) tells(q *request, t *worklog.Task) bool {
 	return x.mentions(q.Reply, t) && (q.Pushed || !x.mentions(q.arguments, t))
 }
@@ -36,14 +37,16 @@ func (x *traffic) handsOutTasks(requests []*request) bool {
 	return mostly(x.runs, func(r taskRun) bool { return x.lastTold(requests, r) != nil })
 }
 
-// isFetch reports whether the given requests, which are of one kind, look for tasks: some find
-// nothing, and they find something more than once for every two task runs.
+// isFetch reports whether the given requests, which are of one kind, are fetches: requests that ask
+// the server for a task. That is assumed if some of them find nothing, and those that find
+// something are more than half as many as the task runs.
 func (x *traffic) isFetch(requests []*request) bool {
 	found := len(finding(requests))
 	return found > len(x.runs)/2 && slices.ContainsFunc(requests, func(q *request) bool { return findsNothing(q.Request) })
 }
 
-// finding returns those of the requests whose reply arrived and had a result.
+// The function "finding" returns those of the requests that found something: their reply arrived,
+// and was neither empty nor a refusal.
 func finding(requests []*request) []*request {
 	return slices.DeleteFunc(slices.Clone(requests), func(q *request) bool { return q.Answered == 0 || findsNothing(q.Request) })
 }
@@ -76,9 +79,10 @@ func (x *traffic) claims() (events history.Events) {
 	return events
 }
 
-// fetchOf returns the request with which the claim began that q is a part of. That is the last
-// successful fetch up to q, or q if there is none. For example, c0 fetches the number of a row, and
-// reads that row, which has the task's ID, only when it is about to run the task.
+// fetchOf returns the first request of the claim to which q belongs. That is the process's last
+// fetch, up to and including q, that found something. If there is none, it is q. For example, c0
+// fetches the number of a row. It reads that row, which has the task's ID, only when it is about to
+// run the task. The claim began with the fetch, and not with the read.
 func fetchOf(q *request, fetches map[string]bool) *request {
 	for earlier := q; earlier != nil; earlier = earlier.previous {
 		if fetches[earlier.kind] && !findsNothing(earlier.Request) {

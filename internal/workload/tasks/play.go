@@ -72,7 +72,7 @@ func Params(s scenario.Scenario) history.Params {
 // once and no fault is injected, so the script quickly runs to its end.
 type group struct {
 	*replica.Group
-	// app is the application, with its secrets unmasked.
+	// app is the application under test, as the user has described it.
 	app *subjects.Application
 	// probe is the probe that is being played; see replica.Group.Probe.
 	probe *script.Probe
@@ -87,8 +87,8 @@ type group struct {
 	tasks taskTracker
 	// load is the state of the user's --load command.
 	load load
-	// orphan is the ID of the task whose replica the script has crashed, as the log of requests shows it.
-	// It is set only in the step Requeue.
+	// orphan is the ID of the task that was running when the script crashed its replica; see
+	// requeue.go. The ID is shortened as in the log of requests. It is set only in the step Requeue.
 	orphan atomic.Pointer[string]
 }
 

@@ -74,7 +74,8 @@ func Probes(p history.Params) (probes []script.Probe) {
 			probes = append(probes, probesAtTime(f, script.Point{Step: replica.Server}, lease)...)
 		}
 	}
-	// Add the faults at each request of a claim, of an acknowledgment and of a task's return to the queue.
+	// Add the faults at each request of a claim, of an acknowledgment and of a task's return to the
+	// queue. If a request gets no reply, there is none to reset, and a crash must not wait for one.
 	for _, step := range []string{Claim, Ack, Requeue} {
 		for i, kind := range Requests(p.Profile.Work.Tasks, step) {
 			for _, effect := range taskEffects[step] {
@@ -132,9 +133,9 @@ func StaysDown(p script.Probe) bool {
 	return p.Fault.Effect == fault.Crash && p.Reaction == script.Long
 }
 
-// probeAtRequest returns the probe in which an effect hits one request of a claim or an
-// acknowledgment. at.Index says which one: it counts from 1 in the list that Requests returns.
-// During the probe, chooseRequests recognizes that request.
+// probeAtRequest returns the probe in which an effect hits one request of the step Claim, Ack or
+// Requeue. at.Index says which one: it counts from 1 in the list that Requests returns. During the
+// probe, chooseRequests recognizes that request.
 func probeAtRequest(effect fault.Effect, at script.Point) script.Probe {
 	p := script.Probe{
 		Script: replica.InTurn,

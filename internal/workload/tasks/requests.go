@@ -23,16 +23,16 @@ import (
 )
 
 // A requestKinds computes the kinds of requests. A kind is a name that is the same for all requests
-// that do the same thing for different tasks. The kind of a commit depends on the request before it,
-// so pass each replica's requests in the order in which they were sent. A requestKinds is safe for
-// concurrent use.
+// that do the same thing for different tasks. The kind of a commit depends on the request before
+// it, so pass each connection's requests in the order in which they were sent. A requestKinds is
+// safe for concurrent use.
 type requestKinds struct {
 	// secrets masks the secrets in a kind, because kinds are saved in the profile.
 	secrets *redact.Redactor
 
 	mu sync.Mutex // guards previous
-	// This map has, for each connection, the kind of its last request other than the start or the
-	// commit of a transaction.
+	// The map "previous" has the kind of each connection's last request, not counting the start or
+	// the commit of a transaction.
 	previous map[int64]string
 }
 
@@ -103,9 +103,9 @@ func outline(text string) string {
 	return strings.Join(words, " ")
 }
 
-// Requests returns the kinds of the requests that make up the step Claim, Ack or Requeue in the profile m,
-// in the order in which a replica sends them. For any other step, the result is empty. A probe whose
-// Point.Index is n aims its fault at the nth kind, counted from 1.
+// Requests returns the kinds of the requests that make up the step Claim, Ack or Requeue in the
+// profile m, in the order in which a replica sends them. For any other step, the result is empty. A
+// probe whose Point.Index is n aims its fault at the nth kind, counted from 1.
 func Requests(m history.TaskProfile, step string) []string {
 	return kindsIn(map[string]string{Claim: m.Claim, Ack: m.Ack, Requeue: m.Requeue}[step])
 }
@@ -115,10 +115,12 @@ func kindsIn(lines string) []string {
 	return strings.FieldsFunc(lines, func(c rune) bool { return c == '\n' })
 }
 
-// chooseRequests returns a function that recognizes the requests at which the probe's fault is aimed.
-// The proxies call that function to get the class of a request. It returns fault.ChosenRequests,
-// which is the class that sets off the fault, if the request has the kind that the probe's Point selects
-// (see Requests). Otherwise it returns fault.AllRequests, which here means no particular class.
+// chooseRequests returns a function that recognizes the requests at which the probe's fault is
+// aimed. The proxies call that function to get the class of a request. The class
+// fault.ChosenRequests sets off the fault, and fault.AllRequests here means no particular class.
+//
+// A request is chosen if it has the kind that the probe's Point selects (see Requests). In the step
+// Claim it must also have found something, and in the step Requeue it must mention the orphan.
 func (g *group) chooseRequests() func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: g.Secrets()}
 	at := g.probe.Point
@@ -137,8 +139,9 @@ func (g *group) chooseRequests() func(wire.Request) fault.Class {
 	}
 }
 
-// reach is how close to a task run a request must be to count as a part of the claim or acknowledgment
-// for that reason alone.
+// The constant "reach" is a distance in time. A kind of request that usually comes this soon before
+// a task run is taken for a part of the claim. One that comes this soon after a task run is taken
+// for a part of the acknowledgment.
 const reach = 5 * limits.WorkSlack
 
 // maxPerRun is how many requests of one kind there may be for each task run. A more frequent kind is
@@ -164,14 +167,16 @@ func (x *traffic) claimKinds() map[string]time.Duration {
 	for kind, all := range x.byKind {
 		requests := finding(all)
 		d := x.usualDistance(requests, before)
-		// A scheduler may claim a task long before it runs the task. Such a claim is not close to the task
-		// run, but shows itself by what it finds.
+		// A scheduler may claim a task long before it runs the task. Such a claim is not close to the
+		// task run, and is recognized by its replies instead; see handsOutTasks and isFetch.
 		if x.handsOutTasks(requests) || len(requests) <= maxPerRun*len(x.runs) && (d < reach || x.isFetch(all)) {
 			usual[kind] = d
 		}
 	}
 	// A claim may first read and then write, and a fault between the two requests is the likeliest to
-	// show a bug. The read may look like any poll. So add the request that directly precedes the claim.
+	// show a bug. The read may look like any poll. So also add a kind that usually comes directly
+	// before the claim's first request. Its distance is set to history.Forever, which makes it the
+	// first kind of the claim.
 	first := closestFirst(usual)
 	if len(first) == 0 {
 		return usual
@@ -216,9 +221,10 @@ func (x *traffic) ackKinds(ends bool) map[string]time.Duration {
 	return usual
 }
 
-// usualDistance returns the distance within which two thirds of the task runs have one of the given
-// requests in their own process. The function "distance" decides on which side of a task run to look,
-// because a request at a negative distance does not count.
+// usualDistance returns how far a task run usually is from the closest of the given requests that
+// its process has sent. Two thirds of the task runs are at most that far from one. A request at a
+// negative distance does not count, so the function "distance" decides whether to look before or
+// after a task run.
 func (x *traffic) usualDistance(requests []*request, distance func(*request, taskRun) time.Duration) time.Duration {
 	closest := slices.Repeat([]time.Duration{history.Forever}, len(x.runs))
 	for i, r := range x.runs {

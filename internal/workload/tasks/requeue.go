@@ -52,9 +52,11 @@ func (g *group) mentionsOrphan(q wire.Request) bool {
 	return id != nil && concerns(q, *id)
 }
 
-// requeueClaims returns a claim of the orphan for each request at which the probe's fault fired. The
-// replica had the orphan in its hands at that moment, so the fault may cause one more repetition. For
-// example, c1 puts the orphan in the queue, and crashes before it has removed the expired claim.
+// requeueClaims returns a claim of the orphan for each request at which the probe's fault fired.
+// The replica was moving the orphan at that moment, so the fault may rightly make the task run once
+// more. The claim tells the checker to excuse that. For example, c1 puts the orphan in the queue,
+// and crashes before it has removed the expired claim. Another replica then requeues the orphan
+// again.
 func (g *group) requeueClaims(x *traffic) (events history.Events) {
 	id := g.orphan.Load()
 	i := slices.IndexFunc(x.log.Tasks, func(t *worklog.Task) bool { return id != nil && x.names[t] == *id })
@@ -71,8 +73,9 @@ func (g *group) requeueClaims(x *traffic) (events history.Events) {
 	return events
 }
 
-// disturbRequeue crashes a replica during a task, and then injects the probe's fault into the replica
-// that returns the task to the queue. It restarts both replicas, and returns the first.
+// disturbRequeue crashes a replica during a task, and then injects the probe's fault into the
+// replica that returns the task to the queue. It restarts both replicas, and returns the one that
+// it crashed first.
 func (g *group) disturbRequeue() *replica.Replica {
 	first := g.nextTaker(g.Replicas()...)
 	g.Kill(first)

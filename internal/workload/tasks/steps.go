@@ -62,8 +62,9 @@ func (g *group) steps() {
 	g.tryEachAlone(victim)
 }
 
-// timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks must be finished
-// and acknowledged by then, because the fault is no excuse for running those tasks again.
+// timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks should be
+// finished and acknowledged by then, so that the probe tests that the fault does not make such
+// tasks run again.
 func timeBeforeFault(p *history.Params) time.Duration {
 	m := p.Profile.Work
 	wait := limits.TaskMargin(p)
@@ -179,7 +180,8 @@ const races = 5
 // disturbTask injects the probe's fault, lets it last for as long as its effect and reaction
 // require, and ends it. It then restarts the victim, unless the probe says that the victim stays
 // down. A brief delay (script.Brief) needs no restart, and is injected several times; see races.
-// disturbTask returns the last victim.
+// The step Requeue is left to disturbRequeue. disturbTask returns the victim, or the last one if
+// there were several.
 func (g *group) disturbTask() (victim *replica.Replica) {
 	var end func()
 	switch {
@@ -371,12 +373,13 @@ func (g *group) drain() {
 	}
 }
 
-// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is meant to
-// stay down. It ends with one replica that must take tasks alone. That is the victim, unless the victim
-// is down or leaves no task to the others.
+// tryEachAlone tests that each replica still takes tasks after the fault, unless the replica is
+// meant to stay down. It kills the replicas one by one, until the last must take tasks alone. The
+// victim is kept for last, unless it is down, or no other replica has taken a task.
 //
-// A replica that takes tasks beside others may still depend on them. For example, the fault has ended
-// the thread with which c0 schedules tasks, but c0 goes on running the tasks that c1 schedules.
+// That last test is needed because a replica that takes tasks beside others may depend on them. For
+// example, the fault has ended the thread with which c0 schedules tasks, but c0 goes on running the
+// tasks that c1 schedules.
 func (g *group) tryEachAlone(victim *replica.Replica) {
 	since := g.Now()
 	// "left" lists the replicas that are still running.
@@ -390,7 +393,8 @@ func (g *group) tryEachAlone(victim *replica.Replica) {
 				g.nextTaker(left...)
 			}
 		}
-		// Kill a replica that has taken a task, which leaves the next tasks to the rest. Kill it between
+		// Kill a replica other than the victim that has taken a task, which leaves the next tasks to
+		// the rest. If there is none, kill the victim, or else the first replica. Kill it between
 		// tasks, so that no task is interrupted.
 		i := slices.IndexFunc(left, func(r *replica.Replica) bool { return r != victim && !untested(r) })
 		if i < 0 {

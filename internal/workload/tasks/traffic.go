@@ -1,7 +1,8 @@
 package tasks
 
-// This file puts the requests of a run side by side with its task runs. claims.go and
-// acknowledgments.go read the result.
+// This file relates the requests of a run to its task runs. The result, a traffic, is used to
+// measure the kinds of requests (requests.go), and to add claims and acknowledgments to the
+// history.
 
 import (
 	"slices"
@@ -19,8 +20,8 @@ import (
 
 // A traffic has the requests and the task runs of one run.
 type traffic struct {
-	// byKind has the requests of each kind, in the order in which they were sent. The kinds do not
-	// depend on the reply.
+	// byKind has the requests of each kind, in the order in which they were sent. Background requests
+	// and those without a kind are left out.
 	byKind map[string][]*request
 	// runs has all task runs.
 	runs []taskRun
@@ -33,7 +34,7 @@ type traffic struct {
 // A request is a wire.Request with its place in the traffic.
 type request struct {
 	wire.Request
-	// kind is the request's kind, without regard to its reply.
+	// kind is the request's kind; see requestKinds.
 	kind string
 	// arguments is the request's text without the operation.
 	arguments string
@@ -106,8 +107,9 @@ func (r taskRun) earliestEnd() time.Duration { return max(r.From, r.To-readDelay
 
 // The method "mentions" reports whether text has the ID of the task t as a whole word.
 //
-// A short ID may be some other number, such as a count, so a single mention proves nothing. The history
-// relies on mentions only in a kind of request that usually has them.
+// A short ID may be some other number, such as a count, so a single mention proves nothing. So
+// claims and acknowledgments are taken from mentions only if that kind of request usually mentions
+// a task.
 func (x *traffic) mentions(text string, t *worklog.Task) bool { return hasWord(text, x.names[t]) }
 
 // hasWord reports whether text has id as a whole word. For example, "job:17" has the word 17, but "170",

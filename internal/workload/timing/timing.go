@@ -151,9 +151,9 @@ func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 
 // leaves time for a slow timeout, but ends before a record that the call has written expires.
 func Outcome(lease time.Duration) time.Duration { return 2 * lease / 3 }
 
-// Rest is how long the victim must have sent and received nothing to be taken to have got over a
-// fault. It is longer than the time between two requests of one renewal, and much shorter than the
-// time between two renewals.
+// Rest is how long the victim must be quiet, with no request and no reply, before the player
+// assumes that it has got over a fault. It is longer than the time between two requests of one
+// renewal, and much shorter than the time between two renewals.
 func Rest(lease time.Duration) time.Duration { return lease / 25 }
 
 // ---- Libraries: the age of a lease ----
