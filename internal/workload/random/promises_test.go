@@ -79,12 +79,14 @@ func TestPromisesDecideVerdict(t *testing.T) {
 		{"cannot stop renewing, RenewalOff promised", plain{endless: true},
 			lease(ttl, func(p *history.Promises) { p.RenewalOff = true }), "none", verdict.MutualExclusion},
 		{"no local expiry", plain{endless: true},
-			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "partition", verdict.LossNotice},
+			lease(ttl, func(p *history.Promises) { p.RenewalOff = false }), "pause", verdict.MutualExclusion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			subject := c.lock.subject(c.promises)
 			base := fixture.Default(t, subject.Name, c.faults)
 			base.Workload.Spread = 0 // the promises hold only for these settings
+			// A paused holder without a deadline cannot help overlapping the next one, which is only a limitation.
+			base.Strict = c.lock.endless && c.faults == "pause"
 			cp := search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: fixture.Count(100, 40), Subject: subject}
 			if c.broken != "" {
 				cp.StopAfter = 20             // the first may break something else
@@ -155,7 +157,7 @@ type plainRecord struct {
 // subject returns the lock as a subject with the given promises.
 func (p plain) subject(promised history.Promises) subjects.Subject {
 	return subjects.Subject{Spec: subject.Spec{
-		Name: "plain", Raw: true, Preemptible: true, LossSignal: p.endless, Contract: history.Contract{Lease: history.Renewed},
+		Name: "plain", Raw: true, Preemptible: true, Contract: history.Contract{Lease: history.Renewed},
 		Promises: func(subject.Settings) history.Promises { return promised },
 		New: func(env subject.Env) (subject.Locker, error) {
 			return &plainLocker{plain: p, env: env, boot: env.Runtime.Uint64(), seen: map[string]seenRecord{}}, nil
