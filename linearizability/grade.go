@@ -207,7 +207,7 @@ func regradeAsViolations(v *verdict.Verdict, t *timeline.Timeline) {
 			show(p, s, t)
 		}
 	}
-	v.Symptoms = append(decided, undecided...)
+	v.Symptoms = slices.Concat(decided, undecided)
 }
 
 // withinPermits returns a phrase which says that mutual exclusion held. The argument "permits" is

@@ -84,38 +84,38 @@ func describeJob(s scenario.Scenario) string {
 
 // verify checks the history in a worker's report on the probe of s, and completes the result. It
 // returns an error if the report cannot be that of this probe, or contradicts itself.
-func (got report) verify(ctx context.Context, s scenario.Scenario) error {
-	if want := describeJob(s); got.played != want {
-		return fmt.Errorf("the worker played %q, and not %q", got.played, want)
+func (r report) verify(ctx context.Context, s scenario.Scenario) error {
+	if want := describeJob(s); r.played != want {
+		return fmt.Errorf("the worker played %q, and not %q", r.played, want)
 	}
-	r := got.result
-	if r == nil {
+	result := r.result
+	if result == nil {
 		return nil
 	}
 	// Use our own scenario, because a run folder must not name a command that came from the network.
-	r.Scenario = s
-	r.Scenario.Probe = new(*s.Probe)
-	r.Scenario.Probe.Profile = *r.Params.Profile // playing the probe may have added to the profile
-	claimed := r.Outcome.Status
-	workload.Judge(ctx, r)
+	result.Scenario = s
+	result.Scenario.Probe = new(*s.Probe)
+	result.Scenario.Probe.Profile = *result.Params.Profile // playing the probe may have added to the profile
+	claimed := result.Outcome.Status
+	workload.Judge(ctx, result)
 
-	p := &r.Params
+	p := &result.Params
 	otherTTL := !p.HasReplicas() && p.TTL != s.TTL.D() // an application has a ttl of its own
 	lacksRequests := func(step executor.StepSpan) bool {
-		return step.First < 0 || step.First > step.End || step.End > len(r.Requests)
+		return step.First < 0 || step.First > step.End || step.End > len(result.Requests)
 	}
 	switch {
-	case got.err != nil: // the probe was cut short, so its record may be incomplete
+	case r.err != nil: // the probe was cut short, so its record may be incomplete
 		return nil
-	case r.Verdict.Malformed != "":
-		return errors.New("its history is malformed: " + r.Verdict.Malformed)
+	case result.Verdict.Malformed != "":
+		return errors.New("its history is malformed: " + result.Verdict.Malformed)
 	case p.Kind != s.Kind, p.Strict != s.Probe.Strict, otherTTL:
 		return errors.New("the header of its history is that of another run")
-	case slices.ContainsFunc(r.Outcome.Steps, lacksRequests):
+	case slices.ContainsFunc(result.Outcome.Steps, lacksRequests):
 		return errors.New("a step refers to requests that it lacks")
-	case r.Outcome.Status != claimed:
-		return fmt.Errorf("its status is %q, but its history gives %q", claimed, r.Outcome.Status)
-	case passedWithoutFault(r):
+	case result.Outcome.Status != claimed:
+		return fmt.Errorf("its status is %q, but its history gives %q", claimed, result.Outcome.Status)
+	case passedWithoutFault(result):
 		return fmt.Errorf("its status is %q, but its fault never fired", claimed)
 	}
 	return nil

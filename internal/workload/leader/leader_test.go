@@ -47,12 +47,13 @@ func service(bug, address, lock string) {
 		for owner, op := strconv.Itoa(os.Getpid()), "SET"; ; time.Sleep(apptest.Lease / 10) {
 			sent := time.Now()
 			reply, err := apptest.Ask(address, op, lock, owner, "NX", "PX", strconv.FormatInt(apptest.Lease.Milliseconds(), 10))
-			if reply == "+OK" || err != nil && bug == "fails-open" {
+			switch {
+			case reply == "+OK", err != nil && bug == "fails-open":
 				until.Store(new(sent.Add(apptest.Lease / 2)))
 				op = "RENEW"
-			} else if err == nil && op == "RENEW" && bug == "retires" {
+			case err == nil && op == "RENEW" && bug == "retires":
 				return
-			} else if err == nil {
+			case err == nil:
 				op = "SET"
 			}
 		}
