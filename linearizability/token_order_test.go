@@ -35,7 +35,11 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				first, second := a.Holds[0], b.Holds[0]
 				relied := !first.ExpiredWhenGranted() && !second.ExpiredWhenGranted() && p.Promises.Holders <= 1
 				heldBefore := relied && !readers && first.To <= second.From && first.From < second.To
-				bad = bad || repeated || falls || heldBefore && b.Token < a.Token
+				// The lease of b may have been taken over before its reply arrived. lock-linearizability reports that.
+				uses := b.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
+				taken := p.Promises.ShortestLease > 0 && b.Acquire.From <= a.Acquire.To && len(uses) > 0 &&
+					(uses[0].Failed() || b.Mode == history.Shared && uses[0].Op == history.OpRelease)
+				bad = bad || repeated || falls || heldBefore && !taken && b.Token < a.Token
 			}
 		}
 		want := verdict.OK
@@ -50,4 +54,35 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 			t.Fatalf("%v (%s), all pairs: %v\n%s", got.Verdict, got.Detail, want, historytest.Encode(p, h))
 		}
 	})
+}
+
+// The reply to c0 arrives after c1 has held the lock with a greater token. Either c0 got an old token,
+// or its lease was taken away too early. What the store says about that lease next tells which.
+func TestLateReplyWithLowerToken(t *testing.T) {
+	const (
+		promised = "renewed deadline; Tokens ShortestLease=900000000; "
+		late     = "acquire c0 0-9 Token=1; acquire c1 2-3 Token=2; release c1 4-5; "
+		reader   = "acquire c0 0-9 Token=1 shared; acquire c1 2-3 Token=2; release c1 4-5; "
+	)
+	for text, want := range map[string]verdict.Status{
+		promised + late + "release c0 10-11 fail":                 verdict.OK,
+		promised + late + "renew c0 10-11 fail":                   verdict.OK,
+		promised + late + "release c0 10-11":                      verdict.Violation,
+		promised + late + "renew c0 10-11; release c0 12-13 fail": verdict.Violation,
+		// A reader's release proves nothing, but its renewal does.
+		promised + reader + "release c0 10-11": verdict.OK,
+		promised + reader + "renew c0 10-11":   verdict.Violation,
+		// c0 asked only after c1 had been granted the lock.
+		promised + "acquire c1 2-3 Token=2; release c1 4-5; acquire c0 6-9 Token=1; release c0 10-11 fail": verdict.Violation,
+	} {
+		p, h := probeHistory(text)
+		for _, p.Kind = range []history.Kind{history.KindRandom, history.KindLibrary} {
+			if got := checked(t, verdict.TokenOrder, p, h); got.Verdict != want {
+				t.Errorf("%s\n%s run: token-order is %s, want %s: %s", text, p.Kind, got.Verdict, want, got.Detail)
+			}
+			if got := checked(t, verdict.LockLinearizability, p, h); got.Verdict != verdict.Violation {
+				t.Errorf("%s\n%s run: lock-linearizability is %s: %s", text, p.Kind, got.Verdict, got.Detail)
+			}
+		}
+	}
 }

@@ -216,7 +216,29 @@ func contradicts(p *timeline.Pass, lower, higher fenced) bool {
 		// The threads do not exclude each other, so only their calls put them in order.
 		return higher.Acquire.To < lower.Acquire.From
 	}
-	return reversed && !inOrder
+	return reversed && !inOrder && !takenBeforeReply(p, lower.Grant, higher.Grant)
+}
+
+// takenBeforeReply reports whether the lease of g may have been taken over by the grant "next" before
+// the acquire of g returned. For example, the store grants c0 the token 1, but the reply is slow.
+// Meanwhile c1 takes over too early, with the token 2, and releases the lock. Then the reply arrives.
+// c0 holds the lock after c1, but the tokens are in the order of the grants, and they fence c0 off.
+//
+// A lock that gives c0 an old token after c1's release looks the same until c0 uses its lease. So the
+// store must have refused the first renewal or release of g. The release of a reader may succeed
+// either way, because a reader may have a record of its own, which a takeover need not change.
+//
+// The lock must also promise Tokens and ShortestLease, because only then does lock-linearizability
+// report the early takeover instead.
+func takenBeforeReply(p *timeline.Pass, g, next *index.Grant) bool {
+	if !p.Promises.Tokens || p.Promises.ShortestLease == 0 || next.Acquire.To < g.Acquire.From {
+		return false
+	}
+	calls := g.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
+	if len(calls) == 0 {
+		return false
+	}
+	return calls[0].Failed() || g.Mode == history.Shared && calls[0].Op == history.OpRelease
 }
 
 // againstCalls returns a symptom if the token of g breaks one of the three rules below, and
