@@ -102,6 +102,7 @@ func causes(t *testing.T, subject, faults string, clients, seeds int) []string {
 	t.Helper()
 	base := fixture.Default(t, subject, faults)
 	base.Clients = clients
+	base.Strict = true // an overlap after a pause is otherwise a limitation, if the lock has no deadline
 	s := campaign(t, Campaign{Base: base, First: 1, Seeds: seeds, Workers: 2})
 	failed := 0
 	var all []string
