@@ -289,8 +289,10 @@ func (p *player) cutOff() {
 		return
 	}
 	p.arm(&p.second)
-	// If the host has stalled, a renewal may have come first and repaired the lease.
-	if at, ok := p.recoveredAt(); ok && resumes(p.requests(victim, p.began), at, timing.Rest(p.Lease)) {
+	// If the host has stalled, a renewal may have come first and repaired the lease, so have the probe
+	// repeated. Without a stall, such a renewal is the library's own pace, and would come first in
+	// every run. The heartbeats of a session are an example.
+	if at, ok := p.recoveredAt(); ok && p.Stalled(at) > 0 && resumes(p.requests(victim, p.began), at, timing.Rest(p.Lease)) {
 		p.skip("the holder renewed its lease before it could be cut off")
 	}
 }
