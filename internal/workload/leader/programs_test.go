@@ -94,7 +94,9 @@ func (e elector) run(address, lock string) {
 	}
 	for time.Since(renewed) < e.trusts && len(stop) == 0 {
 		work()
-		if sent := time.Now(); call("RENEW", "XX") {
+		// A fenced elector does not exit when it has lost the lock, so it must ask for the lock again.
+		sent := time.Now()
+		if call("RENEW", "XX") || e.fenced && call(e.take, "NX") {
 			renewed = sent
 		}
 	}
