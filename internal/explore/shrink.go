@@ -152,7 +152,8 @@ func (f *failure) atFirstFault() workload.Mechanism {
 // f counts as too early only if all members of "to" came more than half a ttl later after their
 // grants. That margin is needed because probes try the lock at different times.
 func (f *failure) tooEarlyFor(to *group) bool {
-	reach := f.sinceGrant() + f.run().Params.TTL/2
+	margin := f.run().Params.TTL / 2
+	reach := f.sinceGrant() + margin
 	asEarly := func(m *failure) bool { return m.sinceGrant() <= reach }
 	return f.symptom.Kind == verdict.TwoHolders && !slices.ContainsFunc(to.members, asEarly)
 }
