@@ -25,7 +25,7 @@ func TestNaive(t *testing.T) {
 const turn, turns = 6 * time.Second, 4
 
 // partitionInTurn delays the responses to each client in turn, and then drops its requests. A
-// holder then believes in its session for that much longer than the server:
+// holder then treats its session as valid for that much longer than the server:
 //
 //	c0's last renewal arrives |---- ttl ----| the server grants the lock to c1
 //	       the response, 0.7s later |---- ttl ----| c0 learns of its loss

@@ -11,13 +11,14 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // A group is a failure, together with the failures that shrink to it.
 type group struct {
-	// failure is the member that names the group. It is the simplest one, except that a failure which
-	// did not recur gives way to others; see regroup.
+	// failure is the member that names the group. It is normally the simplest one; regroup has the
+	// exceptions.
 	*failure
 	// members are all failures of the group, beginning with the one that names it.
 	members []*failure
@@ -149,11 +150,9 @@ func (f *failure) atFirstFault() workload.Mechanism {
 // c0 has held it for a ttl. That cannot explain a probe in which c1 is granted the lock right after
 // c0.
 //
-// f counts as too early only if all members of "to" came more than half a ttl later after their
-// grants. That margin is needed because probes try the lock at different times.
+// f counts as too early only if it came much earlier after its grant than all members of "to" did.
 func (f *failure) tooEarlyFor(to *group) bool {
-	margin := f.run().Params.TTL / 2
-	reach := f.sinceGrant() + margin
+	reach := f.sinceGrant() + timing.MuchEarlier(f.run().Params.TTL)
 	asEarly := func(m *failure) bool { return m.sinceGrant() <= reach }
 	return f.symptom.Kind == verdict.TwoHolders && !slices.ContainsFunc(to.members, asEarly)
 }

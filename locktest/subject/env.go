@@ -25,7 +25,7 @@ type Env struct {
 	// Runtime starts goroutines, sleeps and draws random numbers. Its clock is monotonic, and keeps
 	// counting while the host is suspended.
 	Runtime lock.Runtime
-	// Monotonic reads a monotonic clock that stands still while the host is suspended, as
+	// Monotonic reads a monotonic clock that does not advance while the host is suspended, as
 	// CLOCK_MONOTONIC does on Linux.
 	Monotonic func() time.Duration
 	// Wall reads the client's wall clock, as the time since an epoch that all clients share. Clock

@@ -44,7 +44,7 @@ const (
 	//
 	// The second half needs three ttls. After one ttl, the lease has expired. After two, c1 has taken
 	// the lock over, even if it polls only once per ttl. During the last ttl, a faulty c0 that still
-	// believes in its lease holds the lock together with c1.
+	// treats its lease as valid holds the lock together with c1.
 	prologueLeases = 3
 	// releaseLeases is Prologue.ReleaseFor, in ttls. It gives c0 time to reconnect, and another
 	// client time to get the lock.

@@ -48,7 +48,7 @@ func TestFailoverOfRoundedLease(t *testing.T) {
 	wantBetween(t, "p99", quantile(t, r.Cells[0], 0.99), lease-30*ms, lease+30*ms)
 }
 
-// overclaiming is a lease whose holder believes in it for too long.
+// overclaiming is a lease whose holder treats it as valid for too long.
 type overclaiming struct{ subject.Lease }
 
 func (l overclaiming) Lost() context.Context { return context.Background() }

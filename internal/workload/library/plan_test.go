@@ -161,7 +161,8 @@ func TestLateRetryIsFollowedByARelease(t *testing.T) {
 		played(e, p, executor.ProbeOK).Result().Outcome.Situation = &script.Situation{Victim: script.Lease{State: script.LeaseHolding}}
 		e.planSurvivors()
 	}
-	if p.Then = "A.release"; e.Find(p.Name()) == nil {
+	p.Then = "A.release"
+	if e.Find(p.Name()) == nil {
 		t.Errorf("%s is not planned", p.Name())
 	}
 }

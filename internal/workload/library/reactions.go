@@ -124,7 +124,7 @@ func (p *player) goOn() {
 
 // tryOften plays the reaction Tries. It is like contend, but the contender tries the lock much more
 // often than a waiter polls. The contender thus gets the lock as soon as it expires, which exposes
-// a victim that believes in its lease only slightly too long.
+// a victim that treats its lease as valid for only slightly too long.
 func (p *player) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
@@ -242,7 +242,7 @@ func (p *player) overlap() {
 // again, finds its own record, and counts that as a grant. The library must then renew the record.
 // Otherwise the record expires before the new lease should end, and c1 gets the lock too early.
 func (p *player) retry() {
-	p.wait(timing.Outcome(p.Lease), p.callsSettled)
+	p.wait(timing.CallRecovery(p.Lease), p.callsSettled)
 	p.release(p.of[contender]...)
 	// A call that has no timeout returns only now, because the end of the fault resets its connection.
 	p.heal()
@@ -284,7 +284,7 @@ func (p *player) cutOff() {
 		return
 	}
 	rests := func() bool { return p.untilRest() <= 0 }
-	p.repeat(p.countdown(timing.Outcome(p.Lease)), rests, func() { p.sleep(p.untilRest()) })
+	p.repeat(p.countdown(timing.CallRecovery(p.Lease)), rests, func() { p.sleep(p.untilRest()) })
 	if p.halted() {
 		return
 	}
@@ -292,7 +292,7 @@ func (p *player) cutOff() {
 	// If the host has stalled, a renewal may have come first and repaired the lease, so have the probe
 	// repeated. Without a stall, such a renewal is the library's own pace, and would come first in
 	// every run. The heartbeats of a session are an example.
-	if at, ok := p.recoveredAt(); ok && p.Stalled(at) > 0 && resumes(p.requests(victim, p.began), at, timing.Rest(p.Lease)) {
+	if at, ok := p.recoveredAt(); ok && p.Stalled(at) > 0 && resumes(p.requests(victim, p.began), at, timing.QuietAfterFault(p.Lease)) {
 		p.skip("the holder renewed its lease before it could be cut off")
 	}
 }

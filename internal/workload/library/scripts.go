@@ -269,7 +269,7 @@ func (p *player) burst(o subject.Options) {
 			p.Sleep(p.Settings().PollEvery)
 		case p.SendsRequests():
 			// The try was refused. The library may have refused without asking the store, which takes
-			// no simulated time. Without a sleep, the simulated clock would then stand still, and the
+			// no simulated time. Without a sleep, the simulated clock would then not advance, and the
 			// burst would never reach its time limit.
 			p.Sleep(time.Millisecond)
 		}

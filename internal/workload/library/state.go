@@ -263,7 +263,8 @@ func (p *player) recoveredAt() (time.Duration, bool) {
 
 // untilRest returns how much longer to wait, at least, until the victim rests. The result is 0 or
 // less if it rests now. The victim rests if it has got over the first fault, has no call in
-// progress, and has sent and received nothing for timing.Rest. It is then between two renewals.
+// progress, and has sent and received nothing for timing.QuietAfterFault. It is then between two
+// renewals.
 func (p *player) untilRest() time.Duration {
 	var last wire.Request
 	if sent := p.requests(victim, p.began); len(sent) > 0 {
@@ -271,9 +272,9 @@ func (p *player) untilRest() time.Duration {
 	}
 	at, ok := p.recoveredAt()
 	if !ok || heldBack(last) || some(busy, p.of[victim]) {
-		return timing.Rest(p.Lease)
+		return timing.QuietAfterFault(p.Lease)
 	}
-	return max(at, last.Sent, last.Answered) + timing.Rest(p.Lease) - p.Now()
+	return max(at, last.Sent, last.Answered) + timing.QuietAfterFault(p.Lease) - p.Now()
 }
 
 // resumes reports whether a client, after the time "from", was quiet for longer than rest, and then

@@ -129,7 +129,7 @@ type plain struct {
 	// wholeSeconds expires a lease up to a second early, like a server that rounds down. The holder
 	// allows for that.
 	wholeSeconds bool
-	// ignoresRounding makes the holder believe in the full ttl anyway (a bug).
+	// ignoresRounding makes the holder count on the full ttl anyway (a bug).
 	ignoresRounding bool
 	// stable gives a client a fixed id, so that it can retake its own lease.
 	stable bool

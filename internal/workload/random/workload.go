@@ -355,9 +355,9 @@ func (w *worker) hold(g *call.Grant, i int, d time.Duration) {
 	every := w.workload.EffectEvery.D()
 	now := w.rt.Now
 	if _, remote := g.Lease().(subjects.Remote); remote {
-		// For a program, time the hold with a clock that stands still while a fault suspends the
+		// For a program, time the hold with a clock that does not advance while a fault suspends the
 		// client's machine. The clock w.rt.Now keeps running then, so the hold could be over as soon as
-		// the machine wakes up. With the clock that stood still, the hold goes on. That shows whether
+		// the machine wakes up. With the suspended clock, the hold goes on. That shows whether
 		// the program notices that its lease ran out while the machine was suspended.
 		now = w.client.Env().Monotonic
 	}

@@ -147,14 +147,14 @@ func Cancel(lease time.Duration) time.Duration { return lease / 3 }
 // arrives, well before the request times out.
 func EarlyCancel(lease time.Duration) time.Duration { return BriefWait(lease) / 4 }
 
-// Outcome limits the wait for the victim to get over a fault that has hit one of its calls. The limit
-// leaves time for a slow timeout, but ends before a record that the call has written expires.
-func Outcome(lease time.Duration) time.Duration { return 2 * lease / 3 }
+// CallRecovery limits the wait for the victim to get over a fault that has hit one of its calls. The
+// limit leaves time for a slow timeout, but ends before a record that the call has written expires.
+func CallRecovery(lease time.Duration) time.Duration { return 2 * lease / 3 }
 
-// Rest is how long the victim must be quiet, with no request and no reply, before the player
-// assumes that it has got over a fault. It is longer than the time between two requests of one
+// QuietAfterFault is how long the victim must be quiet, with no request and no reply, before the
+// player assumes that it has got over a fault. It is longer than the time between two requests of one
 // renewal, and much shorter than the time between two renewals.
-func Rest(lease time.Duration) time.Duration { return lease / 25 }
+func QuietAfterFault(lease time.Duration) time.Duration { return lease / 25 }
 
 // ---- Libraries: the age of a lease ----
 
@@ -303,6 +303,13 @@ func SameCall(ttl time.Duration) time.Duration { return ttl / 200 }
 // BeforeTimeout is a time well within a client's timeout for requests. A client that sent a request
 // less than this time ago has not yet given up on it.
 func BeforeTimeout(requestTimeout time.Duration) time.Duration { return requestTimeout / 2 }
+
+// ---- Grouping failures ----
+
+// MuchEarlier is used in comparing two probes that show two holders, by the time from the first grant
+// to the second. If that time is more than MuchEarlier shorter in one probe, the cause is taken to be
+// another bug. The margin is wide, because probes try the lock at different times.
+func MuchEarlier(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // ---- Scheduling probes, and telling the user how long they take ----
 

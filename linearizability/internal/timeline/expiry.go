@@ -280,7 +280,7 @@ func (p *Pass) MayPrecede(later, h *index.Hold) bool {
 		return false
 	}
 	// c1's lease also ended before h began. A correct lock needs an excuse for that. The exception is
-	// a lock that promises FencedOnly, which declares that a client may go on believing in a lease
+	// a lock that promises FencedOnly, which declares that a client may go on using a lease
 	// that has ended.
 	return p.Promises.FencedOnly || min(p.UnavoidableExpiry(later), p.ServerFault(later)) <= h.From
 }
