@@ -61,8 +61,6 @@ func service(bug, address, lock string) {
 	for ; ; time.Sleep(50 * time.Millisecond) {
 		if end := *until.Load(); time.Now().Before(end) || bug == "never-stops" && !end.IsZero() || bug == "ignores-lock" {
 			fmt.Println("tick")
-		} else if bug == "chatty" {
-			fmt.Println("no tick")
 		}
 	}
 }

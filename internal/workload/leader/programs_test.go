@@ -60,6 +60,22 @@ var electors = map[string]func(address, lock string){
 	"resumes":         elector{take: "SET", trusts: apptest.Lease / 2, resumes: 6 * apptest.Lease}.run,
 	"copies":          elector{take: "SET", trusts: apptest.Lease / 2, copies: 5 * apptest.Lease}.run,
 	"hangs":           elector{take: "SET", trusts: apptest.Lease / 2, hangs: 5 * apptest.Lease}.run,
+	"chatty":          chatty,
+}
+
+// chatty is a service whose standby prints "no tick". The first replica must lead throughout, however
+// busy the host is. So the lease outlasts the test, and nothing is printed before the store has replied.
+func chatty(address, lock string) {
+	const lease = time.Hour
+	for op := "SET"; ; time.Sleep(apptest.Lease / 20) {
+		reply, _ := apptest.AskWithin(lease, address, op, lock, strconv.Itoa(os.Getpid()), "NX", "PX", strconv.FormatInt(lease.Milliseconds(), 10))
+		if reply == "+OK" {
+			op = "RENEW"
+			fmt.Println("tick")
+		} else {
+			fmt.Println("no tick")
+		}
+	}
 }
 
 func (e elector) run(address, lock string) {
