@@ -1,6 +1,7 @@
 package explore_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor"
@@ -9,6 +10,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // On a real server, a fault may lead to another situation than the one for which its continuation was generated.
@@ -44,5 +46,17 @@ func TestContinuationsAreHarmlessInAnySituation(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// After a failed reentry, this lock renews its lease before the cut begins, as etcd's Mutex does with
+// the heartbeat of its session. That happens in every run, so no repetition would decide the probe.
+func TestRenewalBeforeTheCutNeedsNoRepetitionWithoutAStall(t *testing.T) {
+	const parent = "reenter/1/reset-request/retries"
+	s := run(t, toy{reentrant: true, renews: true}.subject(), watchable, only("reenter/1/reset-request/"))
+	wantVerdict(t, s, verdict.OK)
+	cut := func(r *executor.Result) bool { return r.Scenario.Probe.Name() == parent+"/then/0/partition/tries" }
+	if !slices.ContainsFunc(s.Probes, cut) {
+		t.Errorf("no cut followed %s", parent)
 	}
 }
