@@ -29,6 +29,9 @@ type TaskProfile struct {
 	Ends bool `json:"ends,omitempty"`
 	// Length is the longest time that a task took. It is known only if Ends is set.
 	Length Duration `json:"length,omitzero"`
+	// Failover is the longest time after a crash for which no replica began a task, less the usual
+	// time between two tasks. The replicas may have had to elect a new scheduler, for example.
+	Failover Duration `json:"failover,omitzero"`
 	// Loaded reports that there is a load.
 	Loaded bool `json:"loaded,omitempty"`
 	// Submits is a regular expression for the lines in which the load prints the ID of a task that

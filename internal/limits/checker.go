@@ -320,6 +320,9 @@ func WorkLimit(m history.Profile, ttl time.Duration) time.Duration {
 // not be nil.
 func TaskTimeout(p *history.Params) time.Duration {
 	m := *p.Profile
+	// After a crash, the replicas may have to replace their scheduler, which can take much longer than
+	// the lease of a task.
+	m.Takeover = max(m.Takeover, m.Work.Tasks.Failover)
 	limit := WorkLimit(m, p.TTL)
 	if p.Contract.Lease == "" {
 		// The application does not declare a kind of lease, so the length of its lease is known

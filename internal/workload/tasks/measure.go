@@ -149,6 +149,31 @@ func Redelivery(r *executor.Result) (interrupted *worklog.TaskRun, wait time.Dur
 	return run, wait
 }
 
+// measureFailover returns history.TaskProfile.Failover, given the history of a run with a crash, and
+// the usual time between two tasks.
+//
+// The wait of the interrupted task does not show the failover. For example, c0 crashes, and c1
+// requeues the task after 2s. But c1 is the elected scheduler, and replacing it takes 30s. That shows
+// only at the end of the run, when the replicas are killed one by one; see tryEachAlone.
+func measureFailover(h history.Events, every history.Duration) history.Duration {
+	crash := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault })
+	if crash < 0 {
+		return 0
+	}
+	var longest history.Duration
+	since := h[crash].At
+	for _, e := range h[crash:] {
+		switch {
+		case e.Op == history.OpTask && e.Phase == history.Invoke:
+			longest = max(longest, history.Duration(e.At-since)-every)
+			since = e.At
+		case e.Op == history.OpDrain && e.Phase == history.OK: // until now, the load was paused
+			since = e.At
+		}
+	}
+	return longest
+}
+
 // runAfter returns the first run of t that began after the given time, or nil.
 func runAfter(t *worklog.Task, at time.Duration) *worklog.TaskRun {
 	if i := slices.IndexFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.From > at }); i >= 0 {

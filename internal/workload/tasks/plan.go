@@ -36,7 +36,7 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a
 // replica crashes during a task. It stores the time from the crash until that task began again in the
 // profile m, as both m.Takeover and m.Lease. If the task never began again, it stores the ttl in both
-// fields, and sets m.Permanent.
+// fields, and sets m.Permanent. It also measures the failover; see measureFailover.
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
 ) (*executor.Result, error) {
@@ -55,6 +55,7 @@ func MeasureCrash(
 	m.Takeover = cmp.Or(history.Duration(wait), s.TTL)
 	m.Permanent = wait == 0
 	m.Lease = m.Takeover
+	m.Work.Tasks.Failover = measureFailover(crash.History, m.Work.Every)
 	m.Work.Tasks.Requeue = measureRequeue(crash)
 	return crash, nil
 }
