@@ -451,6 +451,15 @@ func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
 	}
 }
 
+func TestTerminalShowsTheWholeLineOfTheBaseline(t *testing.T) {
+	s := probeSummary()
+	f := &s.Findings[0]
+	f.Also = []string{"acquire/late/two-holders", "hold/late/two-holders"}
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "id "+strings.Join(f.IDs(), " ")+"\n") {
+		t.Errorf("want the IDs %q:\n%s", f.IDs(), text)
+	}
+}
+
 func TestWarningHasAStoryBesideAViolation(t *testing.T) {
 	s := probeSummary()
 	i := slices.IndexFunc(s.Findings, func(f finding.Finding) bool { return f.Grade == verdict.GradeWarning })
