@@ -1,8 +1,7 @@
 package explore
 
 // This file has a planned probe and its runs. A probe may be run again for two reasons: no run has
-// decided it yet, or it is the probe that a finding shows and its failure has not recurred yet (see
-// failure.go).
+// decided it yet, or a finding depends on its failure, which has not recurred yet (see failure.go).
 
 import (
 	"slices"

@@ -2,7 +2,7 @@ package explore
 
 // This file says when a failure is confirmed. If no stall can explain its symptom, one run is
 // enough, because the cause may be a race that seldom recurs. If an unrecorded stall could explain
-// the symptom, a later run must show it too. That may be a run of the same probe or of another.
+// the symptom, a later run of the same probe must show it too, or else many other probes.
 
 import (
 	"cmp"
@@ -73,15 +73,54 @@ func (f *failure) runs() []run { return f.entry.runs[f.first:] }
 // run returns the first run that showed f.
 func (f *failure) run() *executor.Result { return f.sightings[0].Result }
 
-// confirmed reports whether the given failures together confirm their symptom, which must be the
-// same for all. They do if a stall cannot explain one of their sightings, or if the symptom has
-// recurred.
-func confirmed(failures ...*failure) bool {
+// confirm sets the field "confirmed" of the groups. An accepted group needs no confirmation,
+// because the baseline shows that it is real. Any other group is confirmed if one of its failures is.
+// In the groups that remain, failures with the same symptom may confirm each other; see addUp.
+func (e *engine) confirm(groups []*group) {
+	var doubtful []*failure
+	for _, g := range groups {
+		g.confirmed = g.accepted || slices.ContainsFunc(g.members, (*failure).confirmsItself)
+		if !g.confirmed {
+			doubtful = append(doubtful, g.members...)
+		}
+	}
+	for _, g := range filter(groups, func(g *group) bool { return !g.confirmed }) {
+		alike := filter(doubtful, func(f *failure) bool { return sameSymptom(f.symptom, g.symptom) })
+		// A bug may show in any probe, or only after one kind of fault in one step.
+		anywhere := e.addUp(alike, func(*entry) bool { return true })
+		g.confirmed = anywhere || slices.ContainsFunc(g.members, func(f *failure) bool {
+			place := workload.ByFault(f.entry.probe, f.symptom)
+			return e.addUp(alike, func(x *entry) bool { return workload.ByFault(x.probe, f.symptom) == place })
+		})
+	}
+}
+
+// confirmsItself reports whether a stall cannot explain one of the sightings of f, or f has recurred.
+func (f *failure) confirmsItself() bool {
+	return slices.ContainsFunc(f.sightings, func(s sighting) bool { return !s.timing }) || recurs(f.sightings)
+}
+
+// probesPerSighting is the most probes for each one that shows a symptom, if sightings in different
+// probes are to add up. Unrecorded stalls hit far fewer runs than that, even on a busy host.
+const probesPerSighting = 20
+
+// addUp reports whether failures with the same symptom confirm each other. It looks only at the
+// probes for which "among" is true. The symptom must have recurred, and be too frequent for chance.
+// For example, two timeouts in 10 probes are a bug, but two in 900 may be two stalls.
+//
+// The probes that have yet to run count too, so that a finding is not announced early in the run, and
+// doubted later.
+func (e *engine) addUp(failures []*failure, among func(*entry) bool) bool {
+	shown := filter(failures, func(f *failure) bool { return among(f.entry) })
 	var all []sighting
-	for _, f := range failures {
+	for _, f := range shown {
 		all = append(all, f.sightings...)
 	}
-	return slices.ContainsFunc(all, func(s sighting) bool { return !s.timing }) || recurs(all)
+	if !recurs(all) {
+		return false
+	}
+	probes := filter(e.entries, func(x *entry) bool { return (x.Ran() || x.Selected()) && among(x) })
+	return len(probes) <= len(shown)*probesPerSighting
 }
 
 // recurs reports whether one of the sightings began after another had ended. Runs that were in
@@ -99,9 +138,9 @@ func (f *failure) usedUp() bool {
 	return countUndecided(f.runs()) >= maxUndecided || 1+len(repetitions) >= maxDecided
 }
 
-// needsRepetition reports whether the probe of f should run again, supposing that f is the failure
-// that a finding shows. A violation is repeated to tell the user how often it happens. A symptom
-// that depends on timing is repeated to confirm it.
+// needsRepetition reports whether the probe of f should run again, supposing that a finding depends
+// on f; see regroup. A violation is repeated to tell the user how often it happens. A symptom that
+// depends on timing is repeated to confirm it.
 func (f *failure) needsRepetition() bool {
 	return (f.symptom.Violates() || f.symptom.Timing) && !recurs(f.sightings) && !f.usedUp()
 }

@@ -22,10 +22,10 @@ import (
 
 // regroup shrinks the failures so far, and returns a group for each finding, the gravest first.
 //
-// The result "naming" has the failures whose probes may need repeating: the one that names each
-// group (group.failure). It includes those of the groups that are then merged into another as side
-// effects, or are left out as unconfirmed warnings.
-func (e *engine) regroup() (groups []*group, naming []*failure) {
+// The result "examined" has the failures whose probes may need repeating: the one that names each
+// group (group.failure), and the next that may confirm an unconfirmed group. It includes those of the
+// groups that are then merged into another as side effects, or are left out as unconfirmed warnings.
+func (e *engine) regroup() (groups []*group, examined []*failure) {
 	for _, f := range e.failures {
 		groups = append(groups, &group{failure: f, members: []*failure{f}})
 	}
@@ -44,40 +44,25 @@ func (e *engine) regroup() (groups []*group, naming []*failure) {
 		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, id)
 	}
 	// A group is merged only into an earlier one. So put the groups last whose failure did not recur.
-	// A finding is then named after a failure that can be reproduced, if it has one.
-	slices.SortStableFunc(groups, func(a, b *group) int { return rank(a.rare()) - rank(b.rare()) })
+	// A finding is then named after a failure that can be reproduced, if it has one. Apart from that,
+	// put a failure first if it came before any fault, whichever probe showed it.
+	place := func(g *group) []int { return []int{rank(g.rare()), rank(g.blamed.HasFault())} }
+	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(place(a), place(b)) })
 	groups = shrink(groups, (*failure).simplifiesTo)
+	e.confirm(groups)
 	for _, g := range groups {
-		naming = append(naming, g.failure)
+		examined = append(examined, g.failure)
+		if i := slices.IndexFunc(g.members, (*failure).needsRepetition); i > 0 && !g.confirmed {
+			examined = append(examined, g.members[i])
+		}
 	}
-	confirm(groups)
 	// Leave out the unconfirmed warnings. An unconfirmed violation stays, and keeps the verdict from
 	// being OK.
 	groups = filter(attachSideEffects(groups), func(g *group) bool {
 		return g.confirmed || e.Strict || g.symptom.Grade != verdict.GradeWarning
 	})
 	slices.SortStableFunc(groups, func(a, b *group) int { return slices.Compare(e.gravity(a), e.gravity(b)) })
-	return groups, naming
-}
-
-// confirm sets the field "confirmed" of the groups. An accepted group needs no confirmation,
-// because the baseline shows that it is real. Any other group may be confirmed by its own failures.
-// The groups that remain are judged together if they have the same symptom, so two probes that each
-// show it once can confirm each other.
-func confirm(groups []*group) {
-	for _, g := range groups {
-		g.confirmed = g.accepted || confirmed(g.members...)
-	}
-	doubtful := filter(groups, func(g *group) bool { return !g.confirmed })
-	for _, g := range doubtful {
-		var alike []*failure
-		for _, other := range doubtful {
-			if sameSymptom(g.symptom, other.symptom) {
-				alike = append(alike, other.members...)
-			}
-		}
-		g.confirmed = confirmed(alike...)
-	}
+	return groups, examined
 }
 
 // gravity returns the key by which findings are sorted. The findings that fail the run come first,
@@ -114,8 +99,8 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 	return !showsOverlap(s) && s.Kind != verdict.RanTwice && s.Kind != verdict.TakesNoTasks
 }
 
-// accompanies reports whether g never shows without graver. If both have shrunk to the same probe,
-// only that probe is considered.
+// accompanies reports whether g never shows without graver. If the probe to which g has shrunk also
+// shows graver, only that probe is considered, because the other failures of g have the same cause.
 func (g *group) accompanies(graver *group) bool {
 	// The function "alone" reports whether the failure f showed without graver. It did not in two
 	// cases. First, the run of f also showed a failure that belongs to graver, and that is listed
@@ -130,7 +115,7 @@ func (g *group) accompanies(graver *group) bool {
 		})
 		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
-	if g.entry == graver.entry {
+	if slices.ContainsFunc(graver.members, func(f *failure) bool { return f.entry == g.entry }) {
 		return !alone(g.failure)
 	}
 	return !slices.ContainsFunc(g.members, alone)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -190,5 +191,54 @@ func TestBaselineDoesNotDecideAnUndecidedSymptom(t *testing.T) {
 	s := summaryOf(e.entries, []string{"A.acquire/no-fault/call-fails"})
 	if status, _ := s.Verdict(); status != verdict.Unknown || len(s.Seen) != 1 {
 		t.Errorf("verdict %s, seen %q", status, s.Seen)
+	}
+}
+
+// A race that needs no fault may first show in any probe, before the fault of that probe.
+func TestFaultIsNotBlamedForWhatAlsoHappensWithoutIt(t *testing.T) {
+	for kind, symptom := range map[history.Kind]verdict.SymptomKind{history.KindTasks: verdict.RanTwice, history.KindLeader: verdict.LateWork} {
+		e := testEngine()
+		e.scenario.Kind = kind
+		for i, p := range applicationProbes()[2:] {
+			r := e.resultOf(p, verdict.Symptom{Kind: symptom, At: 2})
+			r.Params.Profile = &history.Profile{}
+			if i == 2 {
+				r.History[0].At = 3
+			}
+			e.Adopt(r)
+		}
+		s := e.summarize()
+		if len(s.Findings) != 1 || !strings.Contains(s.Findings[0].ID, "/no-fault/") || len(s.Findings[0].Also) != 2 {
+			t.Errorf("%s: %d findings with the IDs %q", kind, len(s.Findings), baselineOf(s))
+		}
+	}
+}
+
+// The lease lasts 100ms, and not the ttl. A second thread that is granted the lock after that time
+// does not show that the threads share the lock.
+func TestConsequencesOfAShortLeaseAreOneFinding(t *testing.T) {
+	two := verdict.Symptom{Kind: verdict.TwoHolders, At: 110 * time.Millisecond}
+	short := verdict.Symptom{Kind: verdict.ShortLease, At: 105 * time.Millisecond}
+	for secondThread, want := range map[time.Duration]int{150 * time.Millisecond: 1, time.Millisecond: 2} {
+		e := testEngine()
+		adopt := func(name string, symptoms ...verdict.Symptom) {
+			r := e.resultOf(script.Probe{Script: name}, symptoms...)
+			r.History = history.Events{{Op: history.OpAcquire, Phase: history.OK}}
+			if len(symptoms) > 1 {
+				r.Outcome.Steps = []executor.StepSpan{{Step: script.StepReuse, From: two.At}}
+			}
+			e.Adopt(r)
+		}
+		adopt("A.acquire+pass", two)
+		adopt("A.acquire+A.crash", two, short)
+		adopt(script.Crashed, short)
+		adopt(script.Threads, verdict.Symptom{Kind: verdict.TwoHolders, At: secondThread, Declare: history.Contract{SharedByThreads: true}})
+		s := e.summarize()
+		if len(s.Findings) != want || s.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
+			t.Errorf("a second thread after %s: %d findings with the IDs %q", secondThread, len(s.Findings), baselineOf(s))
+		}
+		if rest := summaryOf(e.entries, []string{s.Findings[0].ID}); len(filter(rest.Findings, finding.Finding.Fails)) < 2 {
+			t.Errorf("the first ID accepts the other symptoms: %+v", rest.Findings)
+		}
 	}
 }

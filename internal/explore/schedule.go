@@ -245,10 +245,10 @@ var errFailFast = errors.New("the run was stopped at its first violation")
 // violations that need no more runs. It returns errFailFast if such a violation must end the run.
 func (e *engine) review() error {
 	if e.outdated {
-		var naming []*failure
-		e.groups, naming = e.regroup()
+		var examined []*failure
+		e.groups, examined = e.regroup()
 		e.outdated = false
-		for _, f := range naming {
+		for _, f := range examined {
 			e.examine(f)
 		}
 	}

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -126,6 +127,43 @@ func TestSightingsInDifferentProbesAddUp(t *testing.T) {
 		e.interrupted = c.interrupted
 		if got, why := e.summarize().Verdict(); err != nil || got != c.want {
 			t.Errorf("%s: %v, verdict %s (%s)", name, err, got, why)
+		}
+	}
+}
+
+// Among hundreds of probes on a busy host, a few time out once by chance.
+func TestOnlyFrequentSightingsAddUp(t *testing.T) {
+	const perStep = 50
+	steps := []string{script.StepAcquire, script.StepHold, "release"}
+	for name, c := range map[string]struct {
+		// once and always are the probes that time out in their first run, and in all runs.
+		once, always []int
+		want         verdict.Status
+	}{
+		"two in different steps":      {once: []int{0, perStep}, want: verdict.Unknown},
+		"two with the same mechanism": {once: []int{0, 1}, want: verdict.Unknown},
+		"many in all steps":           {once: []int{0, 1, 2, perStep, perStep + 1, perStep + 2, 2 * perStep, 2*perStep + 1}, want: verdict.Violation},
+		"several in one step":         {once: []int{0, 1, 2}, want: verdict.Violation},
+		"one recurs in its own probe": {once: []int{0}, always: []int{1}, want: verdict.Violation},
+	} {
+		e := testEngine()
+		for i := range perStep * len(steps) {
+			e.add(script.Probe{Script: script.Once, Point: script.Point{Step: steps[i/perStep], Index: 1 + i%perStep}, Fault: fault.Fault{Effect: fault.LoseReply}})
+		}
+		for i, x := range e.entries {
+			e.enqueue(x)
+			for x.job != nil {
+				var symptoms []verdict.Symptom
+				if slices.Contains(c.always, i) || slices.Contains(c.once, i) && !x.Ran() {
+					symptoms = []verdict.Symptom{{Kind: verdict.Stuck, Timing: true}}
+				}
+				if err := errors.Join(e.record(x, e.resultOf(x.probe, symptoms...), nil), e.review()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if got, why := e.summarize().Verdict(); got != c.want || got == verdict.Unknown && e.state.Violations > 0 {
+			t.Errorf("%s: verdict %s (%s), after %d were announced", name, got, why, e.state.Violations)
 		}
 	}
 }

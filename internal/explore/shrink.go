@@ -27,7 +27,7 @@ type group struct {
 	// accepted reports that the baseline lists all of the ids.
 	accepted bool
 	// confirmed reports that the symptom is taken to be real, and not due to an unrecorded stall; see
-	// the function confirm.
+	// engine.confirm.
 	confirmed bool
 }
 
@@ -39,8 +39,7 @@ func (g *group) absorb(other *group) {
 
 // shrink merges each group into the first earlier group that it shrinks to, and returns the groups
 // that remain. So the caller puts first the groups that should remain, normally the simplest. A
-// failure shrinks only to one with the same symptom and grade. A failure that the baseline lacks
-// never shrinks to one that the baseline has, nor the other way round.
+// failure that the baseline lacks never shrinks to one that the baseline has, nor the other way round.
 //
 // Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
 // group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
@@ -48,9 +47,7 @@ func (g *group) absorb(other *group) {
 // makes a baseline accept a failure that it does not list.
 func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
 	for _, g := range groups {
-		i := slices.IndexFunc(remaining, func(to *group) bool {
-			return sameSymptom(g.symptom, to.symptom) && g.accepted == to.accepted && shrinksTo(g.failure, to)
-		})
+		i := slices.IndexFunc(remaining, func(to *group) bool { return g.accepted == to.accepted && shrinksTo(g.failure, to) })
 		if i < 0 {
 			remaining = append(remaining, g)
 		} else {
@@ -85,6 +82,8 @@ func (f *failure) isBug() bool { return f.symptom.Violates() && !f.mechanism.Und
 // fault that f does not need, or with the same mechanism at a simpler place.
 func (f *failure) dropsTo(to *group) bool {
 	switch {
+	case !sameSymptom(f.symptom, to.symptom):
+		return false
 	case f.mechanism == to.mechanism:
 		perProbe := f.isBug() && namerOf(f.run()).Grouping().IDPerProbe
 		return !perProbe || f.blamed.Name() == to.blamed.Name()
@@ -106,13 +105,15 @@ func (f *failure) dropsTo(to *group) bool {
 	})
 }
 
-// simplifiesTo reports whether the bug f probably has the same cause as the simpler group to. That
-// is so if to has a simpler fault or reaction in the same call, or if it has no fault and makes only
-// calls that f makes too. The workload's Grouping has the last word on the details.
+// simplifiesTo reports whether the violation f probably has the same cause as the simpler group to.
+// That is so if to has a simpler fault or reaction in the same call, or if it has no fault and makes
+// only calls that f makes too. The workload's Grouping has the last word on the details.
 func (f *failure) simplifiesTo(to *group) bool {
 	rules := namerOf(f.run()).Grouping()
 	switch {
-	case !f.isBug():
+	case f.symptom.Violates() && f.mechanism.Undeclared():
+		return f.followsFrom(to)
+	case !f.isBug() || !sameSymptom(f.symptom, to.symptom):
 		return false
 	case f.mechanism == to.mechanism:
 		return true
@@ -123,15 +124,33 @@ func (f *failure) simplifiesTo(to *group) bool {
 	case rules.ByMechanismAlone:
 		return rules.SameCause(f.mechanism, to.mechanism)
 	case to.mechanism.Trigger == workload.NoFault:
-		lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
-		sameCalls := to.entry.lane != workload.AloneLane && len(to.entry.calls) > 0 && !slices.ContainsFunc(to.features, lacks)
-		return sameCalls && !f.tooEarlyFor(to)
+		return f.hasCallsOf(to.failure) && !f.tooEarlyFor(to)
 	case f.entry.probe.IsFollowUp() && rules.SameCause(f.atFirstFault(), to.atFirstFault()):
 		return true
 	case to.entry.probe.IsFollowUp():
 		return false
 	}
 	return rules.SameCause(f.mechanism, to.mechanism) || to.entry.probe.HasFault() && f.entry.contains(to.entry)
+}
+
+// hasCallsOf reports whether the probe of f has the script of other, or makes all of the unusual calls
+// that led to other.
+func (f *failure) hasCallsOf(other *failure) bool {
+	lacks := func(feature string) bool { return !slices.Contains(f.features, feature) }
+	known := other.entry.lane != workload.AloneLane && len(other.entry.calls) > 0
+	return f.blamed.Script == other.blamed.Script || known && !slices.ContainsFunc(other.features, lacks)
+}
+
+// followsFrom reports whether the bug "to" explains f, which a declaration would allow. That is so if
+// both show two holders, and the bug needs no fault and comes sooner after a grant.
+//
+// For example, a lease ends after 100ms, so that c1 is granted the lock that c0 holds. If a second
+// thread of c0 is granted the lock after 150ms, that does not show that the threads share the lock.
+func (f *failure) followsFrom(to *group) bool {
+	twoHolders := f.symptom.Kind == verdict.TwoHolders && to.symptom.Kind == verdict.TwoHolders
+	return twoHolders && to.isBug() && slices.ContainsFunc(to.members, func(m *failure) bool {
+		return !m.blamed.HasFault() && f.hasCallsOf(m) && m.sinceGrant() < f.sinceGrant()
+	})
 }
 
 // atFirstFault returns the mechanism of f. If the probe of f is a follow-up, the result blames the
