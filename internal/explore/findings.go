@@ -99,8 +99,11 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 	return !showsOverlap(s) && s.Kind != verdict.RanTwice && s.Kind != verdict.TakesNoTasks
 }
 
-// accompanies reports whether g never shows without graver. If the probe to which g has shrunk also
-// shows graver, only that probe is considered, because the other failures of g have the same cause.
+// accompanies reports whether g never shows without graver. If both have shrunk to the same probe,
+// only that probe is considered.
+//
+// A short lease is measured with a holder that has crashed. If the holder lives, the same bug shows
+// as two holders without any fault. So a short lease accompanies those, although in other probes.
 func (g *group) accompanies(graver *group) bool {
 	// The function "alone" reports whether the failure f showed without graver. It did not in two
 	// cases. First, the run of f also showed a failure that belongs to graver, and that is listed
@@ -115,7 +118,11 @@ func (g *group) accompanies(graver *group) bool {
 		})
 		return !beside && (isLiveness(f.run(), f.symptom) || !graver.spoils(f.entry))
 	}
-	if slices.ContainsFunc(graver.members, func(f *failure) bool { return f.entry == g.entry }) {
+	plainOverlap := graver.symptom.Kind == verdict.TwoHolders && !graver.blamed.HasFault() && g.hasCallsOf(graver.failure)
+	switch {
+	case g.symptom.Kind == verdict.ShortLease && plainOverlap:
+		return true
+	case g.entry == graver.entry:
 		return !alone(g.failure)
 	}
 	return !slices.ContainsFunc(g.members, alone)
@@ -164,6 +171,10 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	var kinds []verdict.SymptomKind
 	for _, m := range g.members {
 		kinds = append(kinds, m.symptom.Kind)
+		// An accompanying symptom may say more about the cause than the symptom in the title does.
+		if words := symptomtext.Describe(m.symptom.Kind); words.NamesCause {
+			f.Advice = cmp.Or(f.Advice, words.Advice)
+		}
 		if !m.entry.optional {
 			f.Probes = append(f.Probes, m.run())
 		}

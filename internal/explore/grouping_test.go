@@ -224,17 +224,14 @@ func TestConsequencesOfAShortLeaseAreOneFinding(t *testing.T) {
 		adopt := func(name string, symptoms ...verdict.Symptom) {
 			r := e.resultOf(script.Probe{Script: name}, symptoms...)
 			r.History = history.Events{{Op: history.OpAcquire, Phase: history.OK}}
-			if len(symptoms) > 1 {
-				r.Outcome.Steps = []executor.StepSpan{{Step: script.StepReuse, From: two.At}}
-			}
 			e.Adopt(r)
 		}
 		adopt("A.acquire+pass", two)
-		adopt("A.acquire+A.crash", two, short)
+		adopt("A.acquire+A.crash", short)
 		adopt(script.Crashed, short)
 		adopt(script.Threads, verdict.Symptom{Kind: verdict.TwoHolders, At: secondThread, Declare: history.Contract{SharedByThreads: true}})
 		s := e.summarize()
-		if len(s.Findings) != want || s.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" {
+		if len(s.Findings) != want || s.Findings[0].ID != "A.acquire+pass/no-fault/two-holders" || !strings.Contains(s.Findings[0].Advice, "the unit") {
 			t.Errorf("a second thread after %s: %d findings with the IDs %q", secondThread, len(s.Findings), baselineOf(s))
 		}
 		if rest := summaryOf(e.entries, []string{s.Findings[0].ID}); len(filter(rest.Findings, finding.Finding.Fails)) < 2 {
