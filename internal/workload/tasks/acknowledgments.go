@@ -35,6 +35,8 @@ type candidate struct {
 	// poll reports that some process has sent such a request before it had finished any task. The
 	// requests may then be mere polls.
 	poll bool
+	// atOnce reports that the server does not make the requests wait; see answeredAtOnce.
+	atOnce bool
 }
 
 // acknowledgments returns an event for each task run that is known to have been acknowledged. The
@@ -96,8 +98,8 @@ func (x *traffic) nextEnd(r taskRun) time.Duration {
 	return end
 }
 
-// completed returns when the server got the first request of the candidate c that can have acknowledged
-// r. It returns history.Forever if there is no such request.
+// completed returns by when the server had handled the first request of the candidate c that can have
+// acknowledged r. It returns history.Forever if there is no such request.
 func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 	from := r.To
 	if c.named || c.prompt {
@@ -116,6 +118,9 @@ func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 	for _, q := range c.requests {
 		inTime := from <= q.Sent && (q.Sent < until || q.Sent-limits.StepSlack <= r.To)
 		if q.process == r.Process && inTime && (!c.named || x.mentions(q.arguments, r.task)) {
+			if c.atOnce {
+				return q.Answered
+			}
 			return q.Delivered
 		}
 	}
@@ -125,6 +130,7 @@ func (x *traffic) completed(c candidate, r taskRun) time.Duration {
 // candidateOf describes the requests of one kind, given the task runs that have ended.
 func (x *traffic) candidateOf(kind string, ended []taskRun) candidate {
 	c := candidate{requests: succeeded(x.byKind[kind])}
+	c.atOnce = answeredAtOnce(c.requests)
 	c.named = x.namesEndedTasks(c.requests, ended)
 	c.prompt = mostly(ended, func(r taskRun) bool {
 		return slices.ContainsFunc(c.requests, func(q *request) bool { return q.follows(r) && q.Sent <= r.To+limits.StepSlack })

@@ -54,8 +54,10 @@ func finding(requests []*request) []*request {
 // claims returns an event for each time that a process was handed a task.
 func (x *traffic) claims() (events history.Events) {
 	fetches := map[string]bool{}
+	atOnce := map[string]bool{}
 	for kind, requests := range x.byKind {
 		fetches[kind] = x.isFetch(requests)
+		atOnce[kind] = answeredAtOnce(requests)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(x.byKind)) {
 		if !x.handsOutTasks(x.byKind[kind]) {
@@ -67,9 +69,13 @@ func (x *traffic) claims() (events history.Events) {
 					first := fetchOf(q, fetches)
 					// A reply that never arrived has no time, so take the earliest that it can have had.
 					at := cmp.Or(first.Answered, first.Delivered, first.Sent)
-					if first.Pushed {
+					switch {
+					case first.Pushed:
 						// The server has given the task away, even if a fault holds the message back.
 						at = first.Sent
+					case atOnce[first.kind]:
+						// The lease may have begun as soon as the request arrived, however late the reply was.
+						at = cmp.Or(first.Delivered, first.Sent)
 					}
 					events = append(events, taskEvent(at, q.process, t, history.Options{Claims: true}))
 				}

@@ -123,13 +123,28 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			r.send(400, "EVAL beat ID/a1 -> nil")
 			r.send(590, "ZREM leased ID/a1 -> 1")
 			r.send(592, "EVAL take -> []")
-		}, 4301, 4600},
+		}, 4300, 4600},
+		"slow replies": {func(r *recording) {
+			claim := r.send(100, "RPOP ready -> ID")
+			if r.id == 4 {
+				claim.Answered = r.at(300)
+			}
+			ack := r.send(601, "ZREM leased ID -> 1")
+			if r.id == 4 {
+				ack.Answered = r.at(900)
+			}
+			r.send(610, "RPOP ready -> nil")
+		}, 4100, 4900},
+		"a claim that blocks": {func(r *recording) {
+			r.send(-390, "BRPOP ready -> ID").Answered = r.at(300)
+			r.send(601, "ZREM leased ID -> 1")
+		}, 4300, 4610},
 		"a lost acknowledgment": {func(r *recording) {
 			r.send(300, "RPOP ready -> ID")
 			if q := r.send(601, "ZREM leased ID -> 1"); r.id == 4 {
 				q.Answered = 0
 			}
-		}, 4301, 0},
+		}, 4300, 0},
 		"prefetched, and acknowledged in batches": {func(r *recording) {
 			if r.id%3 == 0 {
 				r.send(800, fmt.Sprintf("ZREM leased %d %d ID -> OK", r.id-2, r.id-1))
@@ -140,17 +155,17 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			for ms := 0; ms < 1000; ms += 200 {
 				r.send(ms, fmt.Sprintf("EVAL beat ID %d -> nil", r.id-1))
 			}
-		}, 4301, 6800},
+		}, 4300, 6801},
 		"no IDs": {func(r *recording) {
 			r.send(300, "EVAL read -> mail")
 			r.send(601, "EVAL commit 10ID -> OK")
-		}, 0, 5300},
+		}, 0, 5301},
 		"a result at once, and a late commit": {func(r *recording) {
 			r.send(601, "SET result:ID -> OK")
 			if r.id%3 == 0 {
 				r.send(700, "SET offset 10ID -> OK")
 			}
-		}, 0, 6700},
+		}, 0, 6701},
 		"only polls and counts": {func(r *recording) {
 			r.send(100, "LLEN ready -> 4")
 			r.send(700, "LLEN ready -> 0.ID")
@@ -160,7 +175,7 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			if r.id == 1 {
 				r.send(700, "SCRIPT LOAD ack -> OK")
 			}
-		}, 0, 4601},
+		}, 0, 4602},
 		"a lost acknowledgment with a handle": {func(r *recording) {
 			if q := r.send(601, "XACK jobs 10ID -> 1"); r.id == 4 {
 				q.Answered = 0
@@ -168,7 +183,7 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 		}, 0, 0},
 		"a slow acknowledgment with a handle": {func(r *recording) {
 			r.send(cmp.Or(map[int]int{4: 900}[r.id], 601), "XACK jobs 10ID -> 1")
-		}, 0, 4900},
+		}, 0, 4901},
 		"a commit while an earlier task runs": {func(r *recording) {
 			if r.id == 3 {
 				r.events = append(r.events,
@@ -176,7 +191,7 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 					history.Event{At: int64(r.at(2000)), Op: history.OpTask, Phase: history.OK, Task: "long"})
 			}
 			r.send(800, "SET offset 10ID -> OK")
-		}, 0, 5800},
+		}, 0, 5801},
 		"IDs that equal the positions in a stream": {func(r *recording) {
 			r.send(300, "JS.MSG S #ID -> jobs job-ID").Pushed = true
 			r.send(601, "JS.ACK S #ID")
@@ -185,7 +200,7 @@ func TestClaimsAndAcknowledgmentsAreRecorded(t *testing.T) {
 			r.send(10, "RPOP ready -> nil")
 			r.send(20, "RPOP ready -> row")
 			r.send(300, "GET row -> ID")
-		}, 4021, 0},
+		}, 4020, 0},
 	} {
 		x := record(c.each).traffic()
 		when := func(events history.Events) int {

@@ -74,6 +74,13 @@ func newTraffic(requests []wire.Request, log *worklog.TaskLog, secrets *redact.R
 	return x
 }
 
+// answeredAtOnce reports whether the server usually answers the given requests, which are of one kind,
+// without waiting. Such a request may have taken effect at any time between its delivery and its reply,
+// which are far apart if the host or the server stalled. Any other request is taken to wait for a task.
+func answeredAtOnce(requests []*request) bool {
+	return mostly(requests, func(q *request) bool { return q.Answered > 0 && q.Answered-q.Delivered < limits.StepSlack })
+}
+
 // completeHistory adds to the history of r the claims and acknowledgments that its requests show.
 func (g *group) completeHistory(r *executor.Result) error {
 	x := newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
