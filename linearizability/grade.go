@@ -297,12 +297,20 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 	}
 	// Apply the rule again, and this time allow for the recorded stalls, in which even a correct lock
 	// could do nothing. If the symptom disappears, a stall may have caused it.
-	remaining := applyFor(s, rule, t.Tolerantly(ctx))
+	tolerant := t.Tolerantly(ctx)
+	remaining := applyFor(s, rule, tolerant)
 	switch {
 	case len(remaining) == 0:
+		// The rule may itself doubt that the stall was long enough. Prefer a symptom with that doubt.
+		if i := slices.IndexFunc(tolerant.Symptoms, func(o verdict.Symptom) bool { return o.Suspect && o.Kind == s.Kind }); i >= 0 {
+			s = tolerant.Symptoms[i]
+		}
 		s.Undecided = true
 		s.Timing = true
 		s.Detail += butStalled
+		if s.Suspect {
+			s.Detail += ", though perhaps too briefly to explain that"
+		}
 		return s
 	case !t.IsProbe(): // only probes are repeated, so no other run needs the field Timing
 		return remaining[0]
@@ -312,7 +320,7 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 
 // applyFor is like apply, but returns only the symptoms that are like s.
 func applyFor(s verdict.Symptom, rule timeline.Rule, p *timeline.Pass) []verdict.Symptom {
-	return slices.DeleteFunc(apply(rule, p), func(o verdict.Symptom) bool { return !alike(o, s) })
+	return slices.DeleteFunc(slices.Clone(apply(rule, p)), func(o verdict.Symptom) bool { return !alike(o, s) })
 }
 
 // mostCertain returns the symptom to report, given the symptoms of one kind that the recorded

@@ -1,6 +1,7 @@
 package linearizability_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,6 +31,7 @@ func TestTasks(t *testing.T) {
 		twice, mayRepeat = "ran-twice violation", "ran-twice limitation"
 		lost, mayBeLost  = "task-lost violation", "task-lost limitation"
 		stops            = "takes-no-tasks violation"
+		stalls, suspect  = "ran-twice undecided", "ran-twice suspect"
 	)
 	for name, c := range map[string]struct{ script, want string }{
 		"turns":                     {first + "task! c1 21-24 Task=b;" + drain, ""},
@@ -48,6 +50,7 @@ func TestTasks(t *testing.T) {
 		"cut after the second run":  {first + second + "cut! c1 61-70", twice},
 		"paused after the claim":    {first + "pause! c1 5-59;" + second, mayRepeat},
 		"works while cut off":       {first + "cut! c1 5-70;" + second, twice},
+		"works as the cut ends":     {first + "cut! c1 5-61; request! c1 10 Task=a Claims;" + second, mayRepeat},
 		"a brief delay":             {first + "delay! c0 17-19;" + second, twice},
 		"a long delay":              {first + "delay! c0 5-19;" + second, mayRepeat},
 		"a wrong clock":             {first + "skew! c1 5-70;" + second, twice},
@@ -71,11 +74,27 @@ func TestTasks(t *testing.T) {
 		"an outage hits two replicas": {first + "outage! c0 23-40; task! c1 41-44 Task=a; task! c2 60-63 Task=a", mayRepeat},
 		"an earlier stall":            {"stall c-1 5-14;" + first + "task! c1 20-23 Task=a", twice},
 		"a stall within one lease":    {first + claimed + "stall c-1 21-30; task! c1 22-25 Task=a", twice},
-		"a stall just after a claim":  {claimed + "stall c-1 19-23; request! c1 23 Task=a Claims;" + together, twice},
+		"a stall just after a claim":  {claimed + "stall c-1 19-23; request! c1 23 Task=a Claims;" + together, suspect},
 		"a stall after the ack":       {first + acknowledged + "stall c-1 25-50;" + second, twice},
 		"a stall before the line":     {"stall c-1 2-20;" + first + "task! c1 21-24 Task=a", "ran-twice undecided"},
 		"a stall after a prefetch":    {"request! c1 5 Task=a Claims; stall c-1 6-19;" + claimed + first + second, "ran-twice undecided"},
 		"a stall explains one":        {first + "stall c-1 21-40;" + second + "task! c2 60-63 Task=a", twice},
+
+		"a stall of half a lease":   {claimed + "task! c0 20-27 Task=a; stall c-1 21-26; task! c1 26-29 Task=a", suspect},
+		"a stall, far below --ttl":  {"TTL=120;" + claimed + "task! c0 20-52 Task=a; stall c-1 21-51; task! c1 51-54 Task=a", suspect},
+		"acked soon after a stall":  {claimed + "task! c0 20-26 Task=a; stall c-1 21-25; request! c0 26 Task=a Acknowledges;" + second, suspect},
+		"a long and a short stall":  {first + "stall c-1 21-40;" + second + "request! c0 79 Task=b Claims; task! c0 80-87 Task=b; stall c-1 81-86; task! c1 86-89 Task=b", suspect},
+		"a stall during the ack":    {claimed + "task! c0 20-21 Task=a; request! c0 21 Task=a Acknowledges; stall c-1 21-59;" + second, stalls},
+		"the server stalls at work": {claimed + "task! c0 20-70 Task=a; stall! c0 21-59;" + second, stalls},
+		"the server stalls a claim": {"stall! c0 5-19;" + claimed + first + "task! c1 21-24 Task=a", stalls},
+		"an earlier server stall":   {"stall! c0 2-15;" + claimed + first + "task! c1 21-24 Task=a", twice},
+
+		"a race after an outage":   {"outage! c0 10-15;" + claimed + first + "request! c1 19 Task=a Claims; task! c1 20-23 Task=a", twice},
+		"a race before a pause":    {claimed + "task! c0 20- Task=a; pause! c0 20-50; task! c1 21-24 Task=a", twice},
+		"a race before a cut":      {claimed + "task! c0 20-23 Task=a; cut! c0 20-50; task! c1 21-24 Task=a", twice},
+		"a restart frees the task": {claimed + "task! c0 20-23 Task=a; restart! c0 20-21; task! c1 21-24 Task=a", mayRepeat},
+		"gives up after an outage": {"outage! c0 10-15;" + claimed + "task! c0 20- Task=a; task! c1 21-24 Task=a", mayRepeat},
+		"paused during the ack":    {"request! c0 20 Task=a Claims; task! c0 20-20 Task=a; request! c0 20 Task=a Acknowledges; pause! c0 20-50;" + second, mayRepeat},
 
 		"redelivered in a pause":   {claimed + first + "pause! c0 23-70;" + redelivered + second + "task! c0 71-74 Task=a", mayRepeat},
 		"redelivered twice":        {claimed + first + "pause! c0 23-70;" + redelivered + "request! c0 40 Task=a Claims;" + second + "task! c0 71-74 Task=a; task! c0 75-78 Task=a", mayRepeat},
@@ -107,6 +126,8 @@ func TestTasks(t *testing.T) {
 		"lost by the server":         {submitted + "lost-write! c0 10-30;" + drain, mayBeLost},
 
 		"stops":           {first + "cut! c0 30-50; submit! c0 201 Task=b", stops},
+		"never finishes":  {first + "cut! c0 30-50; submit! c0 59 Task=b; task! c0 60- Task=b; submit! c0 201 Task=c", stops},
+		"never says so":   {"Ends=0; cut! c0 30-50; submit! c0 59 Task=b; task! c0 60- Task=b; submit! c0 201 Task=c", ""},
 		"may yet go on":   {first + "cut! c0 30-50; submit! c0 200 Task=b", ""},
 		"a schedule ends": {"Submits=;" + first + "skip! c0 171", stops},
 		"the load ends":   {first + "skip! c0 171", "unknown"},
@@ -120,6 +141,9 @@ func TestTasks(t *testing.T) {
 				grade := s.Grade.String()
 				if s.Undecided {
 					grade = "undecided"
+				}
+				if s.Suspect {
+					grade = "suspect"
 				}
 				got = append(got, string(s.Kind)+" "+grade)
 			}
@@ -140,6 +164,7 @@ func TestTaskRepeatedWithinOneLeaseIsCertain(t *testing.T) {
 	for script, timing := range map[string]bool{
 		"stall c-1 5-14; task! c0 20-23 Task=a; task! c1 20-23 Task=a":               false,
 		"request! c0 19 Task=a Claims; task! c0 20-23 Task=a; task! c1 22-25 Task=a": false,
+		"task! c0 20-23 Task=a; task! c1 21-24 Task=a":                               false,
 		crashed + "task! c1 40-43 Task=a; task! c2 40-43 Task=a":                     false,
 		"request! c0 19 Task=a Claims; task! c0 20-43 Task=a; task! c1 30-53 Task=a": true,
 	} {
@@ -212,8 +237,8 @@ func parseTasks(script string) (history.Params, history.Events) {
 		script = rest
 	}
 	p, h := historytest.Parse("Clients=3 Lease=renewed Delivery=at-least-once; start! c0 1; start! c1 1; start! c2 1;" + script)
-	p.TTL = 10 * unit
-	p.Profile = &history.Profile{Takeover: history.Duration(p.TTL), Work: history.Work{Every: history.Duration(5 * unit), Tasks: tasks}}
+	p.TTL = cmp.Or(p.TTL, 10) * unit
+	p.Profile = &history.Profile{Takeover: history.Duration(10 * unit), Work: history.Work{Every: history.Duration(5 * unit), Tasks: tasks}}
 	for i := range h {
 		h[i].At *= int64(unit)
 	}

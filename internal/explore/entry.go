@@ -158,9 +158,12 @@ func (x *entry) undecided() bool {
 // A violation is usually undecided because a recorded stall may explain it, but the lock may be to
 // blame all the same. Another run clears it up only if that run has no undecided violation, and got
 // at least as far. For example, a run in which the fault did not fire says nothing about what
-// followed the fault in another run.
+// followed the fault in another run. No run clears up a symptom that the checker has marked as Suspect.
 func (x *entry) doubt() (detail string, ok bool) {
 	for _, doubtful := range x.runs {
+		if i := slices.IndexFunc(doubtful.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Suspect }); i >= 0 {
+			return doubtful.Verdict.Symptoms[i].Detail, true
+		}
 		clears := func(r run) bool {
 			_, alike := r.doubt()
 			bothMissed := r.Outcome.Status == executor.ProbeNotReached && doubtful.Outcome.Status == executor.ProbeNotReached

@@ -188,6 +188,23 @@ func TestOnlyARunThatGetsAsFarClearsUpADoubt(t *testing.T) {
 	}
 }
 
+func TestCleanRunDoesNotClearUpASuspectSymptom(t *testing.T) {
+	for suspect, want := range map[bool]verdict.Status{true: verdict.Unknown, false: verdict.OK} {
+		e := testEngine()
+		x := e.add(script.Probe{Script: "A.acquire"})
+		var err error
+		for range 2 { // a second sighting confirms nothing
+			r := e.resultOf(x.probe, verdict.Symptom{Kind: verdict.RanTwice, Undecided: true, Suspect: suspect})
+			r.Outcome.Status = executor.ProbeUnknown
+			err = errors.Join(err, e.record(x, r, nil))
+		}
+		err = errors.Join(err, e.record(x, e.resultOf(x.probe), nil))
+		if got, why := e.summarize().Verdict(); err != nil || got != want {
+			t.Errorf("with Suspect=%v: %v, verdict %s (%s)", suspect, err, got, why)
+		}
+	}
+}
+
 func TestBaselineAcceptsNoRareRaceInAnotherCall(t *testing.T) {
 	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
 	e.addFailure(script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release"}, Fault: fault.Fault{Effect: fault.DelayRequest}}, two)

@@ -347,6 +347,16 @@ const (
 	LatestAcknowledgment = 10 * time.Second
 )
 
+// ShortestTaskLease is the shortest lease that a task queue is assumed to have. The ttl of a queue is
+// only an upper bound, because it includes the wait until somebody looks for expired leases. So the
+// result is at most two seconds, the shortest lease that the guide to tasks recommends.
+func ShortestTaskLease(ttl time.Duration) time.Duration { return min(ttl, 2*time.Second) }
+
+// EarliestTaskExpiry is the least time for which a replica must be kept from the server to lose the
+// lease of a task. It is less than ShortestTaskLease, because the lease may be that of a session which
+// is nearly due for renewal; see LongStall.
+func EarliestTaskExpiry(ttl time.Duration) time.Duration { return LongStall(ShortestTaskLease(ttl)) }
+
 // TaskLead is how old the lease of a task may be when the task begins, if the history shows neither
 // its claim nor its submission. It is one interval between renewals, because a replica would
 // normally have renewed an older lease. So a stall that ended more than TaskLead before the task

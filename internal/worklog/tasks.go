@@ -196,6 +196,17 @@ func (l *TaskLog) Unfinished(m history.TaskProfile, before time.Duration) (tasks
 	return tasks
 }
 
+// LastBegun returns the last time at which a task began, or 0. If onlyDone is set, the tasks that are
+// not done do not count.
+func (l *TaskLog) LastBegun(onlyDone bool) (last time.Duration) {
+	for _, t := range l.Tasks {
+		if len(t.Runs) > 0 && (t.Done || !onlyDone) {
+			last = max(last, t.Runs[len(t.Runs)-1].From)
+		}
+	}
+	return last
+}
+
 // BacklogEnd returns the last time at which a task of the load first began, or 0. Until then, other tasks may have
 // had to wait for their turn.
 func (l *TaskLog) BacklogEnd(m history.TaskProfile) (end time.Duration) {

@@ -16,6 +16,9 @@ type Symptom struct {
 	// Undecided reports that the checker cannot tell whether the lock is to blame. Usually the
 	// reason is a recorded stall: a time in which the host or the server did not run.
 	Undecided bool `json:"undecided,omitempty"`
+	// Suspect is set for an Undecided symptom if the stall may have been too short to cause it. A
+	// later run without the symptom then does not clear up the doubt.
+	Suspect bool `json:"suspect,omitempty"`
 	// Timing is true if a stall that went unrecorded could have caused the symptom. Such a symptom
 	// counts as proven only if another run shows it too. It is also true if the symptom is Undecided
 	// because a recorded stall explains a broken rule.

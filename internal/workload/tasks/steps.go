@@ -27,7 +27,7 @@ func (g *group) play() {
 	} else {
 		g.steps()
 	}
-	// ErrStuck means that no new task began in time. Either the replicas ignored a waiting task, or
+	// ErrStuck means that no new task began or finished in time. Either the replicas are stuck, or
 	// the load stopped submitting tasks. In the first case the checker reports a violation. In the
 	// second it finds nothing wrong, although the probe was cut short. So record a skip, an event
 	// that keeps the probe from counting as a pass. The checker still reports any violation.
@@ -405,7 +405,13 @@ func (g *group) tryEachAlone(victim *replica.Replica) {
 		left = slices.Delete(left, i, i+1)
 	}
 	// The last replica may still get one task with the help of those that have just died, so wait for two.
+	alone := g.Now()
 	for range 2 {
 		g.nextTaker(left...)
+	}
+	// With --done, the replica must also finish a task that it has begun alone.
+	finished := func(l *worklog.TaskLog) bool { return l.LastBegun(g.probe.Profile.Work.Tasks.Ends) > alone }
+	if !g.poll(timing.Beyond(limits.TaskTimeout(g.Params())), finished) && g.Stopped() == nil {
+		g.Stop(replica.ErrStuck)
 	}
 }

@@ -58,6 +58,11 @@ func worker(bug, address, queue string) {
 	}
 	failed := false
 	for ; ; time.Sleep(taskLength / 10) {
+		if bug == "pretends" { // let a worker that has failed see this one
+			if _, err := apptest.AskWithin(time.Minute, address, "OTHERS", queue, fmt.Sprint(os.Getpid())); err != nil {
+				pretend(address, queue)
+			}
+		}
 		if bug == "follows" { // after an error, it takes tasks only while another worker is running
 			reply, err := apptest.AskWithin(time.Minute, address, "OTHERS", queue, fmt.Sprint(os.Getpid()))
 			failed = failed || err != nil
@@ -66,6 +71,9 @@ func worker(bug, address, queue string) {
 			}
 		}
 		reply, err := apptest.AskWithin(time.Minute, address, take, queue, "next")
+		if err != nil && bug == "pretends" {
+			pretend(address, queue)
+		}
 		if err != nil && bug == "gives-up" {
 			time.Sleep(time.Hour)
 		}
@@ -75,6 +83,22 @@ func worker(bug, address, queue string) {
 			time.Sleep(taskLength)
 			fmt.Println("end", id)
 			_, _ = apptest.AskWithin(time.Minute, address, "ACK", queue, id) // if this fails, the task runs again
+		}
+	}
+}
+
+// pretend waits until no other worker is running. It then begins tasks, and finishes none.
+func pretend(address, queue string) {
+	for quiet := 0; quiet < 10; time.Sleep(taskLength) {
+		quiet++
+		if reply, _ := apptest.AskWithin(time.Minute, address, "OTHERS", queue, fmt.Sprint(os.Getpid())); reply != "$-1" {
+			quiet = 0
+		}
+	}
+	for ; ; time.Sleep(taskLength) {
+		reply, _ := apptest.AskWithin(time.Minute, address, "POP", queue, "next")
+		if id, ok := strings.CutPrefix(reply, "+"); ok {
+			fmt.Println("begin", id)
 		}
 	}
 }
@@ -164,13 +188,14 @@ func TestTasksUnderFaults(t *testing.T) {
 		only, want string
 	}
 	apptest.SideBySide(t, map[string]test{
-		"correct":               {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
-		"not at most once":      {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
-		"loses a reply":         {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
-		"needs a restart":       {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
-		"may lose":              {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
-		"depends on the others": {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
-		"hidden by the others":  {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"correct":                {"none", "", "together,work/0/crash/long,work/0/pause,idle/0/partition/resets,claim/1,ack/1", ""},
+		"not at most once":       {"none", history.AtMostOnce, "work/0/crash", "task/crashed/ran-twice"},
+		"loses a reply":          {"pops", "", "claim/1/reset-reply", "task/interrupted/task-lost"},
+		"needs a restart":        {"remembers", "", "work/0/crash/long", "task/crashed/task-lost"},
+		"may lose":               {"pops", history.AtMostOnce, "claim/1/reset-reply,work/0/crash", ""},
+		"depends on the others":  {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"finishes nothing alone": {"pretends", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"hidden by the others":   {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 	}, func(t *testing.T, _ string, c test) {
 		a := workers(c.bug)
 		a.Delivery = c.delivery

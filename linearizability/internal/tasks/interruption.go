@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
@@ -24,7 +25,7 @@ type cause struct {
 	fault *timeline.Fault
 	// ended is a process that was killed, was told to stop, or failed.
 	ended *worklog.Process
-	// stalledFrom is the start of a possession in which the host stalled.
+	// stalledFrom is the start of a possession in which the host or the server stalled.
 	stalledFrom time.Duration
 	// client is the replica.
 	client int
@@ -66,15 +67,28 @@ func hinders(p *timeline.Pass, f timeline.Fault) bool {
 // reaches reports whether the fault f, which hits the process of the possession, can have affected
 // that possession.
 func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
-	if isolates(f) && f.From < has.From && has.needed < f.To && has.began {
+	if isolates(f) && f.From < has.From && has.needed < f.To-limits.StepSlack && has.began {
 		// The process began the task without a claim, which the fault does not excuse. For example, c0
 		// is cut off from the server, and much later, while still cut off, it begins the task. c0
 		// cannot have claimed the task during the fault. Nor can it have done so before the fault,
 		// because the fault began before has.From, the earliest possible time of the claim.
+		// StepSlack is needed because the end of a fault is recorded only after the fault has been undone.
+		return false
+	}
+	breaksConnections := f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Outage
+	if breaksConnections && f.Effect != fault.Partition && f.Overlaps(has.From, has.To) {
+		// The server may take the task back as soon as the connection closes. A partition closes none.
+		return true
+	}
+	// Otherwise the task is taken away only if its lease runs out, or if the process gives the task up
+	// after an error. For example, c0 claims the task and is paused, and c1 begins the task 20ms later.
+	// The pause does not explain that.
+	mayExpire := has.To-has.From > limits.EarliestTaskExpiry(p.TTL)
+	mayGiveUp := !has.kept && f.Impact() != faulttable.Pauses
+	if !mayExpire && !mayGiveUp {
 		return false
 	}
 	from := has.From
-	breaksConnections := f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Outage
 	if breaksConnections && !has.acknowledged {
 		// A client may notice a broken connection only when it next uses that connection. For example, a
 		// fault breaks both connections of c0. c0 reopens one to claim a task, and then sends the
@@ -84,25 +98,25 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 	return f.Overlaps(from, has.To)
 }
 
-// stalled reports whether the host stalled during the possession for so long that the process may
-// have missed a renewal or a reply. Only the stalled time between has.leased and has.To counts.
+// stalled reports whether the host or the server stalled during the possession for so long that the
+// process may have missed a renewal or a reply. Only the stalled time between has.leased and has.To
+// counts, and short stalls add up only within one lease.
 func stalled(p *timeline.Pass, has possession) bool {
-	during := *p
-	during.Stalls = nil
-	for _, s := range p.Stalls {
-		if part := (index.Span{From: max(s.From, has.leased), To: min(s.To, has.To)}); part.From < part.To {
-			during.Stalls = append(during.Stalls, part)
-		}
-	}
-	return len(during.LongStalls()) > 0
+	p = p.Since(has.evident)
+	return slices.ContainsFunc(slices.Concat(p.Stalls, p.ServerStalls), func(s index.Span) bool {
+		from := max(s.From, has.leased)
+		to := min(from+limits.ShortestTaskLease(p.TTL), has.To)
+		return from < s.To && to-from-p.Running(from, to, p.ServerStalls...) > limits.EarliestTaskExpiry(p.TTL)
+	})
 }
 
 // explainedRepeats returns how many repetitions of the task t the faults and stalls can explain,
-// given the attempts at t so far. There must be at least two attempts.
+// given the attempts at t so far. There must be at least two attempts. A stall counts only in a
+// possession that lasted for at least the given lease.
 //
 // Each repetition needs an interrupted attempt of its own, and a cause of its own. For example, c0's
 // acknowledgment is lost, and both c1 and c2 run the task again. Only one of them is explained.
-func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun) int {
+func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun, lease time.Duration) int {
 	last := len(runs) - 1
 	causes := make([][]cause, len(runs))
 	for i, r := range runs {
@@ -117,12 +131,12 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 		has := possessionOf(p, log, t, r)
 		has.To = min(has.To, other)
 		has.acknowledged = has.acknowledged && r.Acknowledged <= other
+		has.kept = other <= r.From || other < r.To && r.To != history.Forever
 		if has.To < has.From {
 			continue
 		}
 		causes[i] = interruptions(p, has)
-		// A stall only makes time pass, so it explains nothing unless the lease could have run out.
-		if p.MayExpireInStall(has.leased, limits.ShortestRenewedLease(p.TTL), other) && stalled(p, has) {
+		if has.To-has.leased >= lease && stalled(p, has) {
 			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
 		}
 	}
@@ -159,7 +173,7 @@ func redeliveries(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task) (caus
 		before, again := previous[c.Process]
 		previous[c.Process] = c.At
 		// Claims that are too close together for a lease to expire are parts of one delivery.
-		if !again || c.At-before < limits.ShortestRenewedLease(p.TTL) {
+		if !again || c.At-before < limits.EarliestTaskExpiry(p.TTL) {
 			continue
 		}
 		for i, f := range p.Faults {

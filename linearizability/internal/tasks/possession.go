@@ -23,12 +23,18 @@ type possession struct {
 	// leased is the earliest time at which the lease of the task is assumed to have begun. It may be
 	// later than From; see possessionOf.
 	leased time.Duration
+	// evident is the time from which the history suggests that the process had the task. A stall that is
+	// merely supposed counts only from then on, or it would explain two attempts that begin together.
+	evident time.Duration
 	// began reports that the process began the task.
 	began bool
 	// needed is when the process began the task or, if it never did, when it may have claimed the task.
 	needed time.Duration
 	// acknowledged reports that the history shows the acknowledgment.
 	acknowledged bool
+	// kept reports that the process cannot have given the task up before To, because it began or
+	// finished the task afterwards.
+	kept bool
 }
 
 // possessionOf returns the possession to which the attempt r at the task t belongs.
@@ -37,21 +43,24 @@ func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *wo
 	if r.Claimed > 0 {
 		has.From = earlier(p, r.Process, r.Claimed, limits.StepSlack)
 		// The lease counts from the recorded claim, without StepSlack, because the checker already
-		// assumes a very short lease (limits.ShortestRenewedLease). It counts from an earlier time only
+		// assumes a very short lease (limits.EarliestTaskExpiry). It counts from an earlier time only
 		// if a stall or a fault may have held up the claim, and so has moved has.From further back.
 		has.leased = min(r.Claimed, has.From+limits.StepSlack)
+		has.evident = has.leased
 	} else {
 		has.From = earlier(p, r.Process, r.From, limits.TaskMargin(&p.Params))
 		has.leased = earlier(p, r.Process, r.From, limits.TaskLead(p.TTL))
+		has.evident = r.From
 		if t.Submissions > 0 { // the process may have fetched the task as soon as it was submitted
 			submitted := earlier(p, r.Process, t.Known, limits.StepSlack)
 			has.From = min(has.From, submitted)
 			has.leased = min(has.leased, submitted)
+			has.evident = submitted
 		}
 	}
 	switch {
 	case has.acknowledged:
-		has.To = r.Acknowledged + limits.StepSlack
+		has.To = later(p, r.Process, r.Acknowledged, limits.StepSlack)
 	case log.ShowsAcknowledgments:
 		// The acknowledgment would be in the history if it had succeeded.
 		has.To = r.Process.To
@@ -67,7 +76,7 @@ func possessionOf(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r *wo
 func possessionFrom(p *timeline.Pass, c worklog.Claim, until time.Duration) possession {
 	from := earlier(p, c.Process, c.At, limits.StepSlack)
 	span := index.Span{From: from, To: min(c.Process.To, until)}
-	return possession{Span: span, process: c.Process, leased: from, needed: c.At}
+	return possession{Span: span, process: c.Process, leased: from, evident: from, needed: c.At}
 }
 
 // possibleHolders returns the possessions in which the task t may have been lost. The parameter
@@ -102,10 +111,36 @@ func possibleHolders(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, un
 // example, c0 claims a task, is paused for a minute, and then begins the task. As far as c0 can tell,
 // it claimed the task a moment before it began.
 func earlier(p *timeline.Pass, process *worklog.Process, at, d time.Duration) time.Duration {
-	var gaps []index.Span
+	from := at - d
+	ended := func(f timeline.Fault) bool { return f.To <= at+limits.StepSlack }
+	for _, gap := range slices.Backward(gaps(p, process, ended)) {
+		if gap.From < at && from < gap.To {
+			from -= min(gap.To, at) - gap.From
+		}
+	}
+	return max(from, process.From)
+}
+
+// later is like earlier, but returns the time that lies the duration d after the time "at". For
+// example, the host stalls just after c0 has sent an acknowledgment. The server may handle that request
+// only after the stall.
+func later(p *timeline.Pass, process *worklog.Process, at, d time.Duration) time.Duration {
+	to := at + d
+	for _, gap := range gaps(p, process, func(timeline.Fault) bool { return true }) {
+		if gap.From < to && at < gap.To {
+			to += min(gap.To, p.End) - max(gap.From, at)
+		}
+	}
+	return to
+}
+
+// gaps returns the times in which the process could not make progress, disjoint and in order. They are
+// the stalls, and those faults that hinder the process and satisfy the given condition.
+func gaps(p *timeline.Pass, process *worklog.Process, counts func(timeline.Fault) bool) []index.Span {
+	all := slices.Clone(p.ServerStalls)
 	for _, f := range p.Faults {
-		if hinders(p, f) && f.Hits(process.Client) && f.To <= at+limits.StepSlack {
-			gaps = append(gaps, f.Span)
+		if hinders(p, f) && f.Hits(process.Client) && counts(f) {
+			all = append(all, f.Span)
 		}
 	}
 	// Take only the recorded stalls, and only in a pass that allows for stalls. p.Stalls may also have
@@ -113,16 +148,10 @@ func earlier(p *timeline.Pass, process *worklog.Process, at, d time.Duration) ti
 	// explain any repetition.
 	if len(p.Stalls) > 0 {
 		for _, s := range p.Timeline.Stalls {
-			gaps = append(gaps, index.Span(s))
+			all = append(all, index.Span(s))
 		}
 	}
-	from := at - d
-	for _, gap := range slices.Backward(timeline.Union(gaps)) {
-		if gap.From < at && from < gap.To {
-			from -= min(gap.To, at) - gap.From
-		}
-	}
-	return max(from, process.From)
+	return timeline.Union(all)
 }
 
 // assumptions returns a clause for the message about the task t. The clause says what the checker

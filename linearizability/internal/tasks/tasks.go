@@ -73,6 +73,10 @@ func excuse(s *verdict.Symptom, lacks string) {
 //   - The delivery is at-least-once, and an earlier attempt was interrupted, for example by a crash.
 //     Each fault allows one more attempt; see explainedRepeats.
 //   - The server has broken its own guarantees, for example by losing a write.
+//
+// The length of the queue's lease is unknown, except that it is at most p.Period. So a long stall
+// certainly explains an attempt only if the process had the task for that long. After a shorter time,
+// the queue may be correct or not, and the symptom is marked as suspect.
 func runsOnce(p *timeline.Pass) {
 	log := worklog.Tasks(p.Index.Events)
 	for _, t := range log.Tasks {
@@ -91,9 +95,14 @@ func runsOnce(p *timeline.Pass) {
 				excuse(&s, reliableServer)
 			case p.Contract.Delivery == history.AtLeastOnce:
 				assumed = assumptions(p, log, t, s.At)
-				if explainedRepeats(p, log, t, t.Runs[:n+1]) > excused {
+				switch runs := t.Runs[:n+1]; {
+				case explainedRepeats(p, log, t, runs, p.Period) > excused:
 					excused++
 					excuse(&s, exactlyOnce)
+				case explainedRepeats(p, log, t, runs, 0) > excused:
+					excused++
+					s.Undecided = true
+					s.Suspect = true
 				}
 			}
 			p.Report(s, cite(p, t, s.At), "began task %s, which c%d had begun %s earlier%s",
@@ -156,20 +165,22 @@ func noneIsLost(p *timeline.Pass) {
 // replicaGoesOn checks that no replica has stopped taking tasks. A replica that takes no tasks need
 // not be stuck, because other replicas may always be quicker. To find out, a probe ends by killing
 // the replicas that do take tasks. If no task then begins for a long time, the survivors are stuck.
+// If the history shows the ends of tasks, a task that begins and never finishes does not count.
 func replicaGoesOn(p *timeline.Pass) {
 	h := p.Index.Events
-	var since time.Duration     // the last time that a task began, or a fault or the drain began or ended
+	var since time.Duration     // the last time that a task that counts began, or a fault or the drain began or ended
 	var submitted time.Duration // the time of the last submission
 	for _, e := range h {
-		begins := e.Op == history.OpTask && e.Phase == history.Invoke
-		switch {
-		case begins, e.Op == history.OpFault, e.Op == history.OpDrain:
+		switch e.Op {
+		case history.OpFault, history.OpDrain:
 			since = e.Time()
-		case e.Op == history.OpSubmit:
+		case history.OpSubmit:
 			submitted = e.Time()
 		}
 	}
-	// No replica has begun a task after the time in the variable "since". That is fine if there was
+	log := worklog.Tasks(h)
+	since = max(since, log.LastBegun(p.Profile.Work.Tasks.Ends))
+	// No task that counts has begun after the time in the variable "since". That is fine if there was
 	// nothing to do, because the last submission came before that time. This exemption needs a load
 	// that prints the IDs of its tasks (Submits is set). Without such a load, the history records no
 	// submissions.
@@ -181,6 +192,12 @@ func replicaGoesOn(p *timeline.Pass) {
 	// Report each replica that was not killed, and cite the events at which the other replicas were
 	// killed.
 	idle := index.Text(p.End - since)
+	present := "takes"
+	past := "took"
+	if log.LastBegun(false) > since {
+		present = "finishes"
+		past = "finished"
+	}
 	var survivors []int // clients
 	var kills []int     // indexes of events
 	for client := range p.Clients {
@@ -193,14 +210,14 @@ func replicaGoesOn(p *timeline.Pass) {
 		}
 	}
 	for _, client := range survivors {
-		s := verdict.Symptom{Kind: verdict.TakesNoTasks, Note: "takes no task for " + idle, Client: client, At: p.End}
+		s := verdict.Symptom{Kind: verdict.TakesNoTasks, Note: present + " no task for " + idle, Client: client, At: p.End}
 		// Replicas may create their tasks from a schedule that they keep in the server. If the server
 		// has lost a write, it may have lost that schedule, so that no task is created any more.
 		if serverFailed(p, 0, p.End) {
 			excuse(&s, reliableServer)
 		}
 		p.Report(s, append([]int{p.LastEvent(client, p.End, history.OpTask)}, kills...),
-			"took no task for %s, although no fault was active and no other replica took any", idle)
+			"%s no task for %s, although no fault was active and no other replica %[1]s any", past, idle)
 	}
 }
 
