@@ -65,10 +65,7 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 		// admits that holders may overlap.
 		property.Informational = def.Name == verdict.ProtectedEffectUnfenced ||
 			def.Name == verdict.MutualExclusion && p.Promises.FencedOnly
-		if err == nil {
-			excuseLostWrite(&property, t)
-		}
-		v.Properties = append(v.Properties, property)
+		addPromise(&v, property)
 	}
 	// Then apply the default invariants, and derive the overall verdict.
 	if err == nil {

@@ -13,14 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
-	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -273,20 +271,17 @@ func checkPromise(ctx context.Context, t *timeline.Timeline, name string) verdic
 	return tolerant
 }
 
-// excuseLostWrite turns a broken safety promise of a random run into a limitation, if the server
-// had lost a write by the time of the failure. Two holders after a lost write are only a
-// limitation, so its other effects, such as a lost update, should be no graver. The promise
-// Recovery stays broken, because it says how the lock copes with lost writes. With t.Strict,
-// nothing is excused.
-func excuseLostWrite(p *verdict.Property, t *timeline.Timeline) {
-	broken := p.Verdict == verdict.Violation && !p.Informational && p.Class == verdict.Safety
-	before := func(f timeline.Fault) bool { return f.Effect == fault.LostWrite && int64(f.From) <= p.At }
-	if broken && p.Name != verdict.Recovery && !t.IsProbe() && !t.Strict && slices.ContainsFunc(t.Faults, before) {
-		*p = verdict.Property{
-			Name: p.Name, Class: p.Class, Verdict: verdict.OK, Evidence: p.Evidence, Lacks: safety.LacksDefense,
-			Detail: p.Detail + "; " + grounds(verdict.Symptom{Lacks: safety.LacksDefense}, t.Contract),
-		}
+// addPromise adds p, the result for one of the lock's promises, to v. If p was broken only with an
+// excuse, the failure becomes a symptom instead, so that it is graded like any other limitation.
+func addPromise(v *verdict.Verdict, p verdict.Property) {
+	if p.Verdict == verdict.Violation && p.Lacks != "" {
+		v.Symptoms = append(v.Symptoms, verdict.Symptom{
+			Kind: verdict.SymptomKind(p.Name), Grade: verdict.GradeLimitation, Lacks: p.Lacks, Property: p.Name,
+			Detail: p.Detail, Lock: p.Lock, At: time.Duration(p.At), Size: time.Duration(p.Size), Events: p.Events,
+		})
+		p = verdict.Property{Name: p.Name, Class: p.Class, Verdict: verdict.OK, Evidence: p.Evidence}
 	}
+	v.Properties = append(v.Properties, p)
 }
 
 // tolerate returns the symptom s, adjusted for stalls of the host and the server. It returns s
@@ -418,10 +413,10 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown.Evidence = p.Evidence
 	shown.Detail += index.CountNote("first", s.Count)
 	switch {
-	case t.IsProbe(), t.Promises.FencedOnly && s.Grade == verdict.GradeLimitation:
+	case t.IsProbe(), t.Promises.FencedOnly && p.Name == verdict.MutualExclusion && s.Grade == verdict.GradeLimitation:
 		// In a probe, the symptom always replaces the result.
 		//
-		// In other runs, a limitation replaces the result if the lock promises FencedOnly. Such a lock
+		// In other runs, an excused overlap replaces it if the lock promises FencedOnly. Such a lock
 		// admits that holds may overlap, so the verdict shows the overlap. The run still does not fail,
 		// because PropertyOf marks the result of a limitation as informational.
 	case p.Verdict == verdict.Violation && !p.Informational:

@@ -206,6 +206,40 @@ func TestLostWriteHasOneGrade(t *testing.T) {
 	}
 }
 
+func TestLostWriteExcusesOnlyWhatItCanCause(t *testing.T) {
+	// In each of these parts of a history, two clients break a promise, at the given times.
+	type part func(lock string, first, second int) string
+	parts := map[string]part{
+		verdict.ProtectedEffectFenced: func(lock string, first, second int) string {
+			const turn = "; acquire c%[1]d %[2]d-%[2]d Token=1 Lock=%[3]s; write c%[1]d %[2]d Fenced Value=1; release c%[1]d %[2]d-%[2]d"
+			return fmt.Sprintf(turn, 0, first, lock) + fmt.Sprintf(turn, 1, second, lock)
+		},
+		// The lease of c0 lasts until its renewal, but c1 holds the lock in between.
+		verdict.LockLinearizability: func(lock string, first, second int) string {
+			return fmt.Sprintf("; acquire c0 %[2]d-%[2]d Lock=%[1]s; acquire c1 %[3]d-%[3]d Lock=%[1]s; release c1 %[4]d-%[4]d; "+
+				"renew c0 %[5]d-%[5]d; release c0 %[6]d-%[6]d", lock, first, second, second+1, second+2, second+3)
+		},
+	}
+	for name, broken := range parts {
+		for text, want := range map[string]string{
+			broken("a", 4990, 5010):                           "(" + name + ")",
+			broken("a", 9000, 9010):                           name,
+			broken("a", 4990, 5010) + broken("a", 9000, 9010): name,
+			broken("a", 4990, 5010) + broken("b", 9000, 9010): name,
+		} {
+			p, h := randomHistory("fixed; Tokens ShortestLease=900000000; lost-write! c0 5000-5001" + text)
+			if got := outcome(Check(t.Context(), p, h)); !slices.Contains(strings.Fields(got), want) {
+				t.Errorf("%s\n\tgot %q, want %q in it", text, got, want)
+			}
+		}
+	}
+	// The store had no recent write of this lock to lose.
+	p, h := randomHistory("fixed; Tokens; lost-write! c0 5000-5001" + parts[verdict.ProtectedEffectFenced]("a", 10, 5010))
+	if got := checked(t, verdict.ProtectedEffectFenced, p, h); got.Verdict != verdict.Violation {
+		t.Errorf("a lock that was not in use: %s: %s", got.Verdict, got.Detail)
+	}
+}
+
 func TestEachTTLIsPositive(t *testing.T) {
 	p, h := randomHistory("fixed; acquire c0 0-1")
 	p.TTLs = []time.Duration{0}

@@ -33,6 +33,16 @@ func genTaskHistory(t *rapid.T) (history.Params, history.Events) {
 	return p, h
 }
 
+// The rules find the same with and without Strict, which changes only the grades.
+func TestStrictKeepsEvidence(t *testing.T) {
+	p, h := randomHistory("renewed; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002")
+	plain := checked(t, verdict.MutualExclusion, p, h)
+	p.Strict = true
+	if strict := checked(t, verdict.MutualExclusion, p, h); strict.Counts() != plain.Counts() {
+		t.Errorf("%q becomes %q", plain.Counts(), strict.Counts())
+	}
+}
+
 func TestStrictOnlyAddsViolations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var p history.Params

@@ -76,7 +76,9 @@ func (x *checker) dataKept(_ *history.Params) verdict.Property {
 				if len(possible) > 0 && !slices.ContainsFunc(possible, func(s stored) bool {
 					return s.value == use.found.value
 				}) {
-					return x.dataViolation(use, possible[0])
+					if v := x.dataViolation(use, possible[0]); !x.excuse(v) {
+						return v
+					}
 				}
 				possible = append(possible[:0], *use.found)
 			}

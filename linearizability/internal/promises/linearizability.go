@@ -7,6 +7,7 @@ package promises
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -37,25 +38,63 @@ func (x *checker) lockLinearizability(p *history.Params) verdict.Property {
 		// may overlap, because a client that acquires a lock that it already holds may be given its
 		// existing lease again. They must not overlap if the lock promises NoRetake, which rules out
 		// such a second grant.
-		result = worse(result, x.checkOverlap(l, x.unexpiredLeases(l, &p.Promises), !p.Promises.NoRetake))
+		result = worse(result, x.checkLeases(l, &p.Promises))
 		if p.Promises.Holders > 1 {
 			continue
 		}
 		// Then check all responses, with their tokens and the holders that they name.
-		m, holds := LeaseHolds(x.pass, l)
+		responses := x.checkResponses(l, p)
+		if responses.Verdict == verdict.Violation {
+			return responses
+		}
+		result = worse(result, responses)
+	}
+	result.Detail = cmp.Or(result.Detail, "the responses to "+humanize.Counted(answers, "acquire")+" are linearizable")
+	return result
+}
+
+// checkLeases checks that the unexpired leases of l never outnumber its permits. If an overlap has an
+// excuse, checkLeases leaves out the first lease of that overlap, and checks the others again.
+func (x *checker) checkLeases(l *index.Lock, p *history.Promises) verdict.Property {
+	leases := x.unexpiredLeases(l, p)
+	result := x.checkOverlap(l, leases, !p.NoRetake)
+	tally := *x.tally
+	for result.Verdict == verdict.Violation {
+		result.Detail = "by the promised leases, " + result.Detail
+		if !x.excuse(result) {
+			break
+		}
+		leases = slices.DeleteFunc(leases, func(h *index.Hold) bool { return h.Began == result.Events[0] })
+		result = x.checkOverlap(l, leases, !p.NoRetake)
+	}
+	*x.tally = tally // count each case only once
+	return result
+}
+
+// checkResponses checks that the responses about l, which must have one permit, are linearizable. If a
+// conflict has an excuse, checkResponses leaves out one of its holds, and checks the others again.
+func (x *checker) checkResponses(l *index.Lock, p *history.Params) verdict.Property {
+	m, holds := LeaseHolds(x.pass, l)
+	for {
 		conflict, err := model.Conflict(x.pass.Context, m, holds)
 		switch {
 		case err != nil:
-			result = worse(result, undecided(l, err))
-		case conflict != nil:
-			return x.describeConflict(l, conflict, p)
+			return undecided(l, err)
+		case conflict == nil:
+			return verdict.Property{Verdict: verdict.OK}
 		}
+		if v := x.describeConflict(l, conflict, p); !x.excuse(v) {
+			return v
+		}
+		// Leave out the earliest hold. If it is a grant, also leave out the responses that may have named
+		// its client because of that grant. They would otherwise seem wrong.
+		earliest := *conflict[len(conflict)-1]
+		holds = slices.DeleteFunc(holds, func(h *model.Hold) bool {
+			during := earliest.Acquire.From <= h.Acquire.To && h.Acquire.From <= earliest.End.To
+			names := h.Kind == model.Reported && h.Client == earliest.Client
+			return h.ID == earliest.ID || earliest.Kind == model.Granted && names && during
+		})
 	}
-	result.Detail = cmp.Or(result.Detail, "the responses to "+humanize.Counted(answers, "acquire")+" are linearizable")
-	if result.Verdict == verdict.Violation {
-		result.Detail = "by the promised leases, " + result.Detail
-	}
-	return result
 }
 
 // whyUncheckable returns the reason why lock-linearizability cannot be checked with the promises in

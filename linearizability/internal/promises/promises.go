@@ -22,6 +22,8 @@ type checker struct {
 	tally *index.Tally
 	// violations are the violations that have been found so far.
 	violations []verdict.Property
+	// limitations are the violations that have an excuse; see the method "excuse".
+	limitations []verdict.Property
 	// placesOf caches the results of the method places. It is nil until the first call.
 	placesOf map[*index.Lock][]place
 }
@@ -86,7 +88,8 @@ func ofOneHolder(p *history.Promises) map[string]bool {
 }
 
 // Check checks one property against the history in the given pass, and returns the result with its
-// evidence. The caller fills in the Name and Class of the result.
+// evidence. The caller fills in the Name and Class of the result. If every violation has an
+// excuse, the result is one of them, with Lacks set.
 //
 // The argument "property" must be a name in [Properties] other than mutual exclusion and the order
 // of tokens, which package safety checks. Each call needs a new pass, because the cases are counted
@@ -103,6 +106,9 @@ func Check(pass *timeline.Pass, property string) verdict.Property {
 	x := &checker{Index: pass.Index, pass: pass, tally: &pass.Tally}
 	i := slices.IndexFunc(Properties, func(d Definition) bool { return d.Name == property })
 	result := Properties[i].check(x, p)
+	if result.Verdict == verdict.OK && len(x.limitations) > 0 {
+		result = x.limitations[0]
+	}
 	result.Evidence = x.tally.Evidence()
 	return result
 }

@@ -8,6 +8,7 @@ package promises
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -99,6 +100,9 @@ func (x *checker) protectedEffect(fenced, tokens bool) verdict.Property {
 			r.value = e.Value
 			r.valueAt = i
 		}
+	}
+	if fenced { // the other result is informational, and so needs no excuse
+		x.violations = slices.DeleteFunc(x.violations, x.excuse)
 	}
 	summary := fmt.Sprintf("%d accesses, %d rejected", accesses, rejected)
 	switch {

@@ -36,7 +36,7 @@ var exclusionRules = []timeline.Rule{
 // asks again, and this time allows for excuses. Each hold then ends as soon as its excuse begins,
 // and the threads of a client may share the lock if the contract says so.
 //
-// An overlap that disappears is a limitation, or is undecided if its excuse rests on a guess (see
+// An overlap that disappears is a limitation. It is also undecided if its excuse rests on a guess (see
 // needsSession). An overlap that remains is a violation, unless the lock promises FencedOnly.
 func MutualExclusion(p *timeline.Pass) {
 	count := 0 // how many grants exceeded the permits, summed over the locks with a violation
@@ -63,13 +63,15 @@ func MutualExclusion(p *timeline.Pass) {
 		if unexcused := conflict(p, ExcusingModel(p), holds, ExcusedEnd(p)); unexcused != nil && !p.Promises.FencedOnly {
 			p.Symptoms = append(p.Symptoms, describeOverlap(p, unexcused))
 			count += max(1, excess)
-		} else if doubtful := needsSession(p, holds); doubtful != nil {
+			continue
+		}
+		// The overlap is at least a limitation, even if its excuse is in doubt.
+		p.Symptoms = append(p.Symptoms, limitation(p, overlap))
+		if doubtful := needsSession(p, holds); doubtful != nil {
 			s := describeOverlap(p, doubtful)
 			s.Undecided = true
 			s.Detail += "; that has an excuse only if the lock's leases end with an older session, which the history does not show"
 			p.Symptoms = append(p.Symptoms, s)
-		} else {
-			p.Symptoms = append(p.Symptoms, limitation(p, overlap))
 		}
 	}
 	for i := range p.Symptoms {
@@ -79,10 +81,10 @@ func MutualExclusion(p *timeline.Pass) {
 
 // needsSession returns holds whose overlap has an excuse only if the lock has a session, or nil. It
 // applies to a random run, in which the session may be a mere guess. It returns nil if the guess
-// makes no difference: with FencedOnly every overlap is a limitation, and with Strict a violation.
+// makes no difference: with FencedOnly every overlap is a limitation.
 func needsSession(p *timeline.Pass, holds []*index.Hold) []*index.Hold {
 	without := p.WithoutGuessedSession()
-	if without == nil || p.Promises.FencedOnly || p.Strict {
+	if without == nil || p.Promises.FencedOnly {
 		return nil
 	}
 	return conflict(p, ExcusingModel(p), holds, ExcusedEnd(without))
