@@ -240,6 +240,30 @@ func TestLostWriteExcusesOnlyWhatItCanCause(t *testing.T) {
 	}
 }
 
+func TestPacketLossExcusesByWhatItDid(t *testing.T) {
+	const renews = "; acquire c0 0-1; renew c0 333-334 Background"
+	for text, want := range map[string]string{
+		"renewed" + renews: overlaps,
+		"tied" + renews:    overlaps,
+		"renewed" + renews + "; renew c0 666-1500 Background":     excused,
+		"renewed" + renews + "; renew c0 666- Background":         excused,
+		"renewed" + renews + "; renew c0 666-667 Background info": excused,
+		// The history does not show the requests that keep these leases alive.
+		"renewed session" + renews: excused,
+		"renewed; acquire c0 0-1":  excused,
+	} {
+		p, h := randomHistory(text + "; delay! c0 10-3000; acquire c1 2-1400")
+		for _, e := range h {
+			if e.Fault != nil {
+				*e.Fault = fault.Fault{Effect: fault.PacketLoss, Amount: 10}
+			}
+		}
+		if got := outcome(Check(t.Context(), p, h)); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestEachTTLIsPositive(t *testing.T) {
 	p, h := randomHistory("fixed; acquire c0 0-1")
 	p.TTLs = []time.Duration{0}

@@ -204,20 +204,20 @@ func (t *Timeline) Blocked(h *index.Hold, f Fault) bool {
 	return waited && t.LastRequest(h.Client, end).Time() < end-t.RequestTimeout
 }
 
-// faultsAsFelt returns t.Faults, narrowed to what the client felt of them. That matters only in a
-// random run, for a fault that picks the client's requests by chance. Such a fault is replaced by
-// one copy for each span in which it hit the client. For example, a fault that loses one request in
-// a thousand does nothing to most leases, however long it is active.
+// faultsAsFelt returns t.Faults, narrowed to what the client felt of them. A fault that hits only some
+// requests is replaced by one copy for each span in which it hit the client; see hitsOf. For example,
+// a fault that loses one request in a thousand does nothing to most leases, however long it is active.
 //
 // Each hit is extended by the duration "longer", but not beyond the end of the fault.
 func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) {
 	for _, f := range t.Faults {
-		if t.IsProbe() || f.Chance == 0 || f.Chance == faulttable.Certain || !f.Hits(client) {
+		hits, known := t.hitsOf(f, client)
+		if !known {
 			all = append(all, f)
 			continue
 		}
 		var felt []index.Span
-		for _, hit := range slices.Concat(t.hits[client], t.hits[history.AllClients]) {
+		for _, hit := range hits {
 			if hit.Overlaps(f.From, f.To) {
 				felt = append(felt, index.Span{From: max(hit.From, f.From), To: min(hit.To+longer, f.To)})
 			}
@@ -227,6 +227,38 @@ func (t *Timeline) faultsAsFelt(client int, longer time.Duration) (all []Fault) 
 		}
 	}
 	return all
+}
+
+// hitsOf returns the spans of the client's requests that f may have hit. The result "known" is false
+// if f hits all requests, or if the history does not show which. Only a random run shows that.
+func (t *Timeline) hitsOf(f Fault, client int) (hits []index.Span, known bool) {
+	switch {
+	case t.IsProbe() || !f.Hits(client):
+		return nil, false
+	case f.Effect == fault.PacketLoss:
+		// A lost packet shows only as a slow call. So the calls must include the requests that keep the
+		// lease alive, which the heartbeats of a session are not.
+		return t.slowCalls[client], t.renews[client] && !t.Profile.Session
+	case f.Chance == 0 || f.Chance == faulttable.Certain:
+		return nil, false
+	}
+	return slices.Concat(t.hits[client], t.hits[history.AllClients]), true
+}
+
+// readSlowCalls sets t.slowCalls and t.renews. A call is slow if its outcome is unknown, or if it took
+// long enough to risk a timeout or to use up the slack at the start of a lease.
+func (t *Timeline) readSlowCalls() {
+	t.slowCalls = map[int][]index.Span{}
+	t.renews = map[int]bool{}
+	prompt := min(limits.RequestHeadroom(t.RequestTimeout), limits.LeaseStartSlack(t.TTL))
+	for _, k := range t.Index.Calls {
+		if k.InDoubt() || k.To-k.From >= prompt {
+			t.slowCalls[k.Client] = append(t.slowCalls[k.Client], index.Span{From: k.From, To: min(k.ReturnedAt(), t.End)})
+		}
+		if t.Index.Events[k.Began].Background && k.To > k.From {
+			t.renews[k.Client] = true
+		}
+	}
 }
 
 // readHits sets t.hits. A renewal with an unknown outcome counts as a hit, because a history that a user

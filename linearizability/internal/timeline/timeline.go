@@ -71,6 +71,10 @@ type Timeline struct {
 	// hits has, for each client, the spans of the requests and renewals that may have been hit by a
 	// fault which picks requests by chance. See faultsAsFelt.
 	hits map[int][]index.Span
+	// slowCalls has, for each client, the spans of the calls that lost packets may have held up.
+	slowCalls map[int][]index.Span
+	// renews reports, for each client, whether the history shows how long its background renewals took.
+	renews map[int]bool
 	// serverStalls are the times in which the server answered nobody, although no fault was active.
 	serverStalls []index.Span
 }
@@ -92,6 +96,7 @@ func New(x *index.Index, p history.Params) *Timeline {
 	t.readEvents()
 	t.addUnrecordedPauses()
 	t.readHits()
+	t.readSlowCalls()
 	if t.HasReplicas() {
 		// Some rules visit every replica, and the header need not say how many there are.
 		for i := range x.Events {
