@@ -37,8 +37,11 @@ func TestTokenOrderMatchesBruteForce(t *testing.T) {
 				heldBefore := relied && !readers && first.To <= second.From && first.From < second.To
 				// The lease of b may have been taken over before its reply arrived. lock-linearizability reports that.
 				uses := b.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
-				taken := p.Promises.ShortestLease > 0 && b.Acquire.From <= a.Acquire.To && len(uses) > 0 &&
-					(uses[0].Failed() || b.Mode == history.Shared && uses[0].Op == history.OpRelease)
+				unconfirmed := b.Crash != index.Never
+				if len(uses) > 0 {
+					unconfirmed = !uses[0].Succeeded() || b.Mode == history.Shared && uses[0].Op == history.OpRelease
+				}
+				taken := p.Promises.ShortestLease > 0 && b.Acquire.From <= a.Acquire.To && unconfirmed
 				bad = bad || repeated || falls || heldBefore && !taken && b.Token < a.Token
 			}
 		}
@@ -69,6 +72,10 @@ func TestLateReplyWithLowerToken(t *testing.T) {
 		promised + late + "renew c0 10-11 fail":                   verdict.OK,
 		promised + late + "release c0 10-11":                      verdict.Violation,
 		promised + late + "renew c0 10-11; release c0 12-13 fail": verdict.Violation,
+		// The store says nothing to a holder that crashes first.
+		promised + late + "crash c0 10":                 verdict.OK,
+		promised + late + "renew c0 10-; crash c0 11":   verdict.OK,
+		promised + late + "renew c0 10-11; crash c0 12": verdict.Violation,
 		// A reader's release proves nothing, but its renewal does.
 		promised + reader + "release c0 10-11": verdict.OK,
 		promised + reader + "renew c0 10-11":   verdict.Violation,

@@ -225,8 +225,9 @@ func contradicts(p *timeline.Pass, lower, higher fenced) bool {
 // c0 holds the lock after c1, but the tokens are in the order of the grants, and they fence c0 off.
 //
 // A lock that gives c0 an old token after c1's release looks the same until c0 uses its lease. So the
-// store must have refused the first renewal or release of g. The release of a reader may succeed
-// either way, because a reader may have a record of its own, which a takeover need not change.
+// first renewal or release of g must not have succeeded, or c0 must have crashed before it made one.
+// The release of a reader may succeed either way, because a reader may have a record of its own, which
+// a takeover need not change.
 //
 // The lock must also promise Tokens and ShortestLease, because only then does lock-linearizability
 // report the early takeover instead.
@@ -236,9 +237,9 @@ func takenBeforeReply(p *timeline.Pass, g, next *index.Grant) bool {
 	}
 	calls := g.CallsOf(history.OpRenew, history.OpExtend, history.OpRelease)
 	if len(calls) == 0 {
-		return false
+		return g.Crash != index.Never
 	}
-	return calls[0].Failed() || g.Mode == history.Shared && calls[0].Op == history.OpRelease
+	return !calls[0].Succeeded() || g.Mode == history.Shared && calls[0].Op == history.OpRelease
 }
 
 // againstCalls returns a symptom if the token of g breaks one of the three rules below, and
