@@ -68,6 +68,9 @@ func probeHistory(text string) (history.Params, history.Events) {
 // replaced begins a history in which c1 takes the lock while its holder c0 is cut off.
 const replaced = "acquire c0 0-1; cut! c0 2-1010; acquire c1 3-1000; "
 
+// waited begins a history in which c0 waits long for the lock, and c1 is granted it just after c0.
+const waited = "acquire c3 0-1; release c3 1998-1999; acquire c0 2-2000; acquire c1 2000-2001; "
+
 // probeCases has both sides of each bound and exemption. A limitation is in parentheses, a warning in
 // brackets, and a symptom that is undecided ends with "?". A lone "?" is an unknown verdict without a symptom.
 var probeCases = []struct{ history, want string }{
@@ -103,6 +106,11 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; acquire c0 0-1; extend! c0 500-501; acquire c1 2-1400", "(stale-holder)"},
 	{"fixed; acquire c0 0-1; extend! c0 500-501 info; acquire c1 2-1000", "(stale-holder)"},
 	{"fixed; acquire c0 0-1; acquire c1 2-1000; extend! c0 1100-1101", "two-holders stale-renewal"},
+	// A fault does not make the lease older if the client had recovered long before the grant.
+	{"fixed; " + waited + "cut! c0 1100-1101; request! c0 1200; request! c0 1999", "two-holders"},
+	{"fixed; " + waited + "cut! c0 1100-1101; request! c0 1050; request! c0 1999", "(stale-holder)"},
+	{"fixed; " + waited + "cut! c2 800-801; request! c0 3", "two-holders"},
+	{"fixed; " + waited + "skew! c2 10-1990; request! c0 3", "two-holders"},
 	// A renewed lease ends only by a fault of its own client, and not long after that.
 	{"renewed; acquire c0 0-1; acquire c1 2-1500", "two-holders"},
 	{"renewed; acquire c0 0-1; cut! c0 10-1600; acquire c1 2-899", "two-holders"},
@@ -460,7 +468,10 @@ var probeCases = []struct{ history, want string }{
 	{"fixed; cut! c2 1-2; acquire c2 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
 	{"fixed; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5 shared; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
 	{"fixed; Holders=2; cut! c0 1-2; acquire c0 0-3 info; acquire c0 4-5; release c0 6-10; acquire c1 261-262 fail Held Try", ""},
-	// So does a canceled release that is repeated, even if that finds no lease.
+	// That goes for a fault of the server too, whichever client is granted the lock.
+	{"fixed; outage! c0 1-2; acquire c0 10100-10101; release c0 10102-10110; acquire c2 10361-10362 fail Held Try", "not-freed"},
+	{"fixed; outage! c0 1-2; acquire c1 10100-10101; release c1 10102-10110; acquire c2 10361-10362 fail Held Try", "not-freed"},
+	// A canceled release that is repeated leaves nothing either, even if that finds no lease.
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 280-281 fail Held Try", ""},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try", "not-freed"},
 	{"fixed; acquire c0 0-1; release c0 2-10 info; cancel! c0 5; repeat! c0 20-30; acquire c1 281-282 fail Held Try; stall c-1 40-41", "not-freed?"},

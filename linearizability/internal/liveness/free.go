@@ -87,7 +87,9 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 	expired := since - p.Expiry
 	// clearedAt has, by client, the start of a release that must have removed whatever the client had
 	// left in the store. The client's earlier calls and faults then no longer matter. Such a release
-	// either repeats a release that was canceled, or meets the conditions of leavesNothing.
+	// either repeats a release that was canceled, or meets the conditions of leavesNothing. In the second
+	// case the grant shows that no client had a lease left, so earlier faults of the server no longer
+	// matter either. Their key is fault.Store.
 	clearedAt := map[int]time.Duration{}
 
 	// A recent hold that was not definitely released may have left its lease in the store, unless
@@ -100,7 +102,10 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		if last == nil {
 			return notAtAll, 0
 		}
-		if first != last && first.Canceled != index.Never || leavesNothing(p, h, last) {
+		if leavesNothing(p, h, last) {
+			clearedAt[h.Client] = last.From
+			clearedAt[fault.Store] = last.From
+		} else if first != last && first.Canceled != index.Never {
 			clearedAt[h.Client] = last.From
 		}
 		since = max(since, last.To)
@@ -129,7 +134,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 			over = f.To
 		}
 		switch {
-		case f.From > at || over <= max(expired, clearedAt[max(0, f.Target)]):
+		case f.From > at || over <= max(expired, clearedAt[f.Target]):
 			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0

@@ -72,16 +72,18 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	}
 	// Go backward, because one fault may hold up the acquire until the next one begins.
 	for _, f := range slices.Backward(p.faultsAsFelt(h.Client, 0)) {
+		// A wrong clock holds up no request, and neither does a fault from which the client has recovered.
+		if f.Impact() == faulttable.Skews || f.Effect == fault.StoreClock || p.recoveredBy(h, f, start) {
+			continue
+		}
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
 		// that it delays then belongs to an earlier call.
 		ofEarlierCall := f.Effect == fault.DelayRequest && !f.Every && f.From < h.Acquire.From
-		// Decide whether f may have held up the reply that granted h. A wrong clock or a crash cannot
-		// have. Nor can a fault that ended more than p.Period before the grant, because a lease that
-		// was taken during that fault would have expired since.
+		// Decide whether f may have held up the reply that granted h. A crash cannot have. Nor can a
+		// fault that ended more than p.Period before the grant, because a lease that was taken during
+		// that fault would have expired since.
 		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-p.Period), h.Acquire.To)
-		ofClock := f.Impact() == faulttable.Skews || f.Effect == fault.StoreClock
-		holdsUp := recent && !ofClock && f.Impact() != faulttable.Kills && !p.recoveredBy(h, f, start)
-		if f.Hits(h.Client) && holdsUp && !ofEarlierCall {
+		if f.Hits(h.Client) && recent && f.Impact() != faulttable.Kills && !ofEarlierCall {
 			// The server may have granted the lease just as the fault began, and the fault may then have
 			// held up the reply. So the lease may be as old as the fault.
 			start = min(start, f.From)
@@ -113,14 +115,20 @@ func leaseFrom(h *index.Hold) time.Duration {
 // reply which f held up would have arrived. For example, c0 waits for the lock, is cut off for 1ms,
 // and is granted the lock 9s later. The fault cannot have delayed that grant, so the lease is new.
 //
-// This is only a guess. So recoveredBy returns false if the history has better evidence: the
-// requests, or the time at which the lease was taken.
+// This is only a guess. So recoveredBy returns false if the history has the time at which the lease was
+// taken, which is better evidence.
 func (p *Pass) recoveredBy(h *index.Hold, f Fault, at time.Duration) bool {
-	if len(p.requests) > 0 || leaseFrom(h) > 0 || f.To >= at {
+	if leaseFrom(h) > 0 || f.To >= at {
 		return false
 	}
+	// A library may wait longer for a lost reply than the checker assumes. So if the client sent a request
+	// after the fault, its recovery begins only with that request.
+	from := f.To
+	if next := p.NextRequest(h.Client, f.To); next <= h.Acquire.To {
+		from = next
+	}
 	retry := p.RequestTimeout + max(p.PollEvery, p.Profile.PollEvery.D())
-	return p.Running(f.To, at) > limits.ReplyAfterFault(f.To-f.From, retry)
+	return p.Running(from, at) > limits.ReplyAfterFault(f.To-f.From, retry)
 }
 
 // stallsOfReply returns a pass without the recorded stalls that cannot have held up the reply which
