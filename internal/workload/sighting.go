@@ -11,6 +11,8 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -35,7 +37,7 @@ func FirstSighting(r *executor.Result, s verdict.Symptom) (*executor.Result, ver
 			s = shownBefore(r, s, e.Time())
 		}
 		// The symptom s may now be an earlier one, so compare the times again.
-		if e.Time() <= s.At {
+		if e.Time() <= s.At && !lostBefore(r, s, e.Time()) {
 			before = append(before, *e.Fault)
 		} else {
 			after = append(after, *e.Fault)
@@ -66,6 +68,34 @@ func shownBefore(r *executor.Result, s verdict.Symptom, at time.Duration) verdic
 		}
 	}
 	return s
+}
+
+// lostBefore reports whether s is the loss of a task that was overdue before the given time. The checker
+// reports a loss only at the end of the drain, so shownBefore cannot find it. For example, c0 drops a task
+// at 1s, the replicas are idle from then on, and c0 crashes at 9s. The crash has not lost the task.
+func lostBefore(r *executor.Result, s verdict.Symptom, at time.Duration) bool {
+	if s.Kind != verdict.TaskLost || s.Lacks != "" { // a loss that has an excuse is due to the fault
+		return false
+	}
+	log := worklog.Tasks(r.History)
+	i := slices.IndexFunc(log.Tasks, func(t *worklog.Task) bool { return t.ID == s.Task })
+	if i < 0 {
+		return false
+	}
+	// The task is due soon after its turn has come, and after the last sign of it, such as a claim.
+	seen := log.QueueEmpty(log.Tasks[i].Known)
+	for _, e := range r.History {
+		if e.Task == s.Task && e.Time() <= s.At {
+			seen = max(seen, e.Time())
+		}
+	}
+	due := seen + r.Params.Profile.Work.Tasks.Length.D() + limits.TaskMargin(&r.Params)
+	for _, stall := range r.Params.Stalls {
+		if seen < stall.To && stall.From < due {
+			due += stall.To - stall.From
+		}
+	}
+	return due < at
 }
 
 // Until returns a checked copy of the run r, as if r had ended at the given time.
