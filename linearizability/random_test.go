@@ -240,6 +240,26 @@ func TestLostWriteExcusesOnlyWhatItCanCause(t *testing.T) {
 	}
 }
 
+func TestLostWriteMayShowLate(t *testing.T) {
+	const (
+		again   = "; acquire c0 9000-9001; release c0 9002-9003; acquire c1 9010-9011 fail Held Holder=0"
+		refused = "acquire c0 5100-5101; renew c0 5300-5301 fail"
+	)
+	for text, want := range map[string]string{
+		// The store has brought back a record of c0 only if c0 had just used the lock.
+		"acquire c0 4990-4991; release c0 4992-4993" + again: "(lock-linearizability)",
+		"acquire c2 4990-4991; release c2 4992-4993" + again: "lock-linearizability",
+		// The header says that a further write was lost.
+		refused + "; lost-writes c-1 5200000000": "(lock-linearizability)",
+		refused:                                  "lock-linearizability",
+	} {
+		p, h := randomHistory("fixed; Release=held ShortestLease=900000000 ShortestHold=900000000; lost-write! c0 5000-5001; " + text)
+		if got := outcome(Check(t.Context(), p, h)); !slices.Contains(strings.Fields(got), want) {
+			t.Errorf("%s\n\tgot %q, want %q in it", text, got, want)
+		}
+	}
+}
+
 func TestPacketLossExcusesByWhatItDid(t *testing.T) {
 	const renews = "; acquire c0 0-1; renew c0 333-334 Background"
 	for text, want := range map[string]string{

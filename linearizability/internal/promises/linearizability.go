@@ -83,7 +83,13 @@ func (x *checker) checkResponses(l *index.Lock, p *history.Params) verdict.Prope
 		case conflict == nil:
 			return verdict.Property{Verdict: verdict.OK}
 		}
-		if v := x.describeConflict(l, conflict, p); !x.excuse(v) {
+		v := x.describeConflict(l, conflict, p)
+		shown := v
+		if len(conflict) == 1 {
+			// v is dated at the grant, but the responses about one grant conflict only with the last of them.
+			shown.At = x.Events[slices.Max(v.Events)].At
+		}
+		if !x.excuse(shown) {
 			return v
 		}
 		// Leave out the earliest hold. If it is a grant, also leave out the responses that may have named

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/safety"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -30,6 +31,7 @@ func (x *checker) excuse(v verdict.Property) bool {
 // contradict what came before. For example, it forgets that c0 has the token 5, and gives c1 the
 // token 5 too. But it does not explain why c2 and c3, which both ask later, get the same token.
 func (x *checker) spansLostWrite(v verdict.Property) bool {
+	l := x.ByName[v.Lock]
 	failed := time.Duration(v.At)
 	began := failed
 	for _, i := range v.Events {
@@ -38,18 +40,26 @@ func (x *checker) spansLostWrite(v verdict.Property) bool {
 		if g := x.ByGrant[e.Grant]; g != nil {
 			began = min(began, g.Acquire.From)
 		}
+		// A response that names a client may go back to any earlier write of that client. For example, the
+		// store forgets that the reader c0 has deleted its record, which then stays until a writer comes.
+		if e.Holder != nil && x.lostWrite(l, *e.Holder, index.Span{To: failed}) {
+			return true
+		}
 	}
-	return slices.ContainsFunc(x.lostWrites(x.ByName[v.Lock]), func(s index.Span) bool { return s.Overlaps(began, failed) })
+	return x.lostWrite(l, history.AllClients, index.Span{From: began, To: failed})
 }
 
-// lostWrites returns the times at which the store may have lost a write of l.
-func (x *checker) lostWrites(l *index.Lock) (all []index.Span) {
+// lostWrite reports whether, at some time in the span, the store may have lost a write that the client
+// made for l. The client may be history.AllClients.
+func (x *checker) lostWrite(l *index.Lock, client int, during index.Span) bool {
 	// A write can be lost only if the lock was in use. Allow one more ttl, because a library may still
 	// write after a call has returned, and a backup server may have lagged before the fault.
 	inUse := func(from, to time.Duration) bool {
-		from -= x.pass.TTL
-		held := func(h *index.Hold) bool { return h.Overlaps(from, to) }
-		called := func(k *index.Call) bool { return k.Lock == l.Name && k.Overlaps(from, to) }
+		uses := func(c int, s index.Span) bool {
+			return (client == history.AllClients || c == client) && s.Overlaps(from-x.pass.TTL, to)
+		}
+		held := func(h *index.Hold) bool { return uses(h.Client, h.Span) }
+		called := func(k *index.Call) bool { return k.Lock == l.Name && uses(k.Client, k.Span) }
 		return slices.ContainsFunc(l.Holds, held) || slices.ContainsFunc(x.Calls, called)
 	}
 	first := index.Never
@@ -58,16 +68,13 @@ func (x *checker) lostWrites(l *index.Lock) (all []index.Span) {
 			continue
 		}
 		first = min(first, f.From)
-		if inUse(f.From-time.Duration(f.Amount), f.To) {
-			all = append(all, f.Span)
+		if during.Overlaps(f.From, f.To) && inUse(f.From-time.Duration(f.Amount), f.To) {
+			return true
 		}
 	}
 	// The header lists later losses that follow from such a fault. For example, the store has given a
 	// revision out twice, and a client overwrites a version of the record that it never saw.
-	for _, at := range x.pass.LostWrites {
-		if first <= at && inUse(at, at) {
-			all = append(all, index.Span{From: at, To: at})
-		}
-	}
-	return all
+	return slices.ContainsFunc(x.pass.LostWrites, func(at time.Duration) bool {
+		return first <= at && during.Overlaps(at, at) && inUse(at, at)
+	})
 }
