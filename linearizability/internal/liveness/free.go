@@ -127,14 +127,8 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 
 	// A recent fault may have left a lease behind even if no call failed.
 	for _, f := range p.Faults {
-		over := p.WithRecovery(f).To
-		if f.Effect == fault.ReplicaLag {
-			// The lag of a backup server needs no recovery: it breaks no connection, and f.To is when the
-			// backup has caught up.
-			over = f.To
-		}
 		switch {
-		case f.From > at || over <= max(expired, clearedAt[f.Target]):
+		case f.From > at || recoveredAt(p, f) <= max(expired, clearedAt[f.Target]):
 			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
@@ -146,6 +140,16 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 		since = max(since, f.To)
 	}
 	return how, since
+}
+
+// recoveredAt returns the time from which f can no longer make a request fail.
+func recoveredAt(p *timeline.Pass, f timeline.Fault) time.Duration {
+	if f.Effect == fault.ReplicaLag {
+		// The lag of a backup server needs no recovery: it breaks no connection, and f.To is when the
+		// backup has caught up.
+		return f.To
+	}
+	return p.WithRecovery(f).To
 }
 
 // leavesNothing reports whether the given release of h must have left no lease of its client in the
