@@ -31,28 +31,46 @@ type WorkInterval struct {
 // WorkIntervals returns the intervals of work in the history h, ordered by their start. A new
 // interval begins when a process first works, and after each gap that is longer than
 // LongestWorkGap. The result is nil if h is not the history of a probe.
+//
+// A new interval also begins after a gap in which the process released the lock and asked for it
+// again. For example, c0 runs one migration and releases the lock, c1 runs the second, and c0 takes
+// the lock again for the third. A release alone ends no interval, because a process that works on
+// without asking still acts as the holder.
 func WorkIntervals(p *history.Params, h history.Events) (all []WorkInterval) {
 	if p.Profile == nil {
 		return nil
 	}
 	longestGap := LongestWorkGap(p.Profile.Work, p.TTL)
-	last := map[int]time.Duration{} // by client: the time of its latest start or unit of work
-	current := map[int]int{}        // by client: the index of its latest interval since its latest start
+	last := map[int]time.Duration{}       // by client: the time of its latest start or unit of work
+	current := map[int]int{}              // by client: the index of its latest interval since its latest start
+	released := map[int]time.Duration{}   // by client: the time of its latest release
+	askedAgain := map[int]time.Duration{} // by client: the time of its latest release that a request followed
 	for _, e := range h {
 		at := time.Duration(e.At)
 		switch e.Op {
+		case history.OpClaim:
+			if e.Phase == history.OK && e.TTL == 0 {
+				released[e.Client] = at
+			}
+		case history.OpRequest:
+			if at > released[e.Client] {
+				askedAgain[e.Client] = released[e.Client]
+			}
 		case history.OpStart:
 			last[e.Client] = at
 			delete(current, e.Client)
 		case history.OpWork:
-			if _, works := current[e.Client]; !works || at-last[e.Client] > longestGap {
+			// The previous unit may have been done before the release, and recorded after it.
+			release := askedAgain[e.Client]
+			handedOver := release > 0 && last[e.Client]-release-p.Stalled(release, last[e.Client]) < WorkSlack
+			if _, works := current[e.Client]; !works || handedOver || at-last[e.Client] > longestGap {
 				current[e.Client] = len(all)
 				running := at - last[e.Client] - p.Stalled(last[e.Client], at)
 				all = append(all, WorkInterval{
 					Client:      e.Client,
 					From:        at,
 					After:       last[e.Client],
-					MayContinue: works && running <= longestGap,
+					MayContinue: works && !handedOver && running <= longestGap,
 				})
 			}
 			w := &all[current[e.Client]]
