@@ -121,8 +121,11 @@ type Options struct {
 // Failure is what is known about a call that did not succeed.
 type Failure struct {
 	// Held means that an acquire found the lock held by another client.
+	// On the exit of a replica, it means that a held lock can explain the failure.
 	Held bool `json:"held,omitzero"`
 	// Refused means that the store returned a non-retryable error, such as permission denied.
+	// On the exit of a replica, it means that the store rejected a request of the process for a
+	// reason other than a held lock.
 	Refused bool `json:"refused,omitzero"`
 	// TimedOut means that the wait limit is the reason for a give-up, or for the end of an acquire.
 	// On the exit of a replica, it means that a request of the process got no reply in time.
@@ -227,8 +230,8 @@ func (e *Event) misplacedField() string {
 	check("auto_renew", e.AutoRenew, e.is(okOnly, OpAcquire))
 	check("background", e.Background, e.is(invokeOnly, OpRenew))
 	check("fenced", e.Fenced, e.is(anyPhase, OpRead, OpWrite))
-	check("held", e.Held, e.is(failOrInfo, OpAcquire))
-	check("refused", e.Refused, e.is(failOrInfo, calls...))
+	check("held", e.Held, e.is(failOrInfo, OpAcquire) || e.is(failOnly, OpExit))
+	check("refused", e.Refused, e.is(failOrInfo, calls...) || e.is(failOnly, OpExit))
 	check("timed_out", e.TimedOut, e.is(failOrInfo, OpAcquire, OpGiveUp) || e.is(failOnly, OpExit))
 	check("unsure", e.Unsure, e.is(failOnly, OpAcquire))
 	check("not_applied", e.NotApplied, e.is(infoOnly, OpAcquire, OpRenew, OpRelease))

@@ -76,6 +76,9 @@ type Work struct {
 	Once Duration `json:"once,omitzero"`
 	// FailsIfHeld reports that a replica exits with an error, and does not wait, while another holds the lock.
 	FailsIfHeld bool `json:"fails_if_held,omitempty"`
+	// EndsWithProcess reports that the lock may be freed at once when its holder dies, as an advisory
+	// lock or a file lock is.
+	EndsWithProcess bool `json:"ends_with_process,omitempty"`
 	// AmbiguousWork has a line for each kind of request that counts as work although its reply,
 	// such as 0, looks like a refusal.
 	AmbiguousWork string `json:"ambiguous_work,omitempty"`

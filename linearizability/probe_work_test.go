@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -42,6 +43,17 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			e.Fault = historytest.Fault(op+"!", e.Client)
 			add(history.OpFault, history.Invoke, from, 0)
 			add(history.OpFault, history.OK, to, 0)
+		case "store-clock": // for a second, and by the second number
+			e.Fault = &fault.Fault{Effect: fault.StoreClock, Target: fault.Store, Amount: int64(to)}
+			add(history.OpFault, history.Invoke, from, 0)
+			add(history.OpFault, history.OK, from+time.Second, 0)
+		case "duplicate", "duplicate-lock", "rejected": // exits with an error
+			e.Held = op == "duplicate-lock"
+			e.Refused = op == "rejected"
+			if !e.Refused {
+				e.Detail = "duplicate key"
+			}
+			add(history.OpExit, history.Fail, from, 0)
 		case "start":
 			add(history.OpStart, history.Info, from, 0)
 		case "exit", "fails", "killed":
@@ -96,11 +108,32 @@ func TestWork(t *testing.T) {
 		{name: "no lease is declared", history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
 		{name: "after its release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "c0 late-work violation"},
 		{name: "released and acquired again", history: "0 request 1 3; 0 work 1 2; 0 claim 2; 0 request 2.01 3; 0 work 2.1 3"},
+		{name: "a lock for each step", work: job, history: "0 work 1 2; 0 claim 2.01; 0 request 2.02; 1 work 2.1 3; 0 work 3.1 4"},
+		{name: "a step that is read late", work: job, history: "0 work 1; 0 claim 1.98; 0 request 1.99; 0 work 2; 1 work 2.1 3; 0 work 3.1 4"},
+		{name: "a step without asking", work: job, history: "0 work 1 2; 0 claim 2.01; 1 work 2.1 3; 0 work 3.1 4", want: "c0 late-work violation"},
+		{name: "a step without waiting", work: job, history: "0 work 1 2; 0 claim 2.01; 0 request 2.02; 1 work 2.1 5; 0 work 3 4", want: "c0 late-work violation"},
+		{name: "a takeover in a brief pause", declared: true, history: "0 request 1 3; 0 work 1 2.9; 0 pause 2 2.001; 1 work 2.1 5", want: "c0 late-work violation"},
+		{name: "a takeover early in a pause", declared: true, history: "0 request 1 3; 0 work 1 2; 0 pause 2 7; 1 work 2.5 9; 0 request 7; 0 work 7.05", want: "c0 late-work violation"},
+		{name: "a takeover late in a pause", declared: true, history: "0 request 1 3; 0 work 1 2; 0 pause 2 7; 1 work 4 9; 0 request 7; 0 work 7.05", want: "c0 stale-holder limitation"},
+		{
+			name: "a takeover just after a renewal", declared: true, want: "c0 late-work violation",
+			history: "0 request 1; 0 request 3; 0 request 5; 0 work 1 6; 0 pause 5.1 5.101; 1 work 5.2 9",
+		},
+		{name: "a clock that is slightly wrong", declared: true, history: "0 work 1 4; 0 store-clock 2 0.001; 1 work 2.5 9", want: "c0 late-work violation"},
+		{name: "a clock that is very wrong", declared: true, history: "0 work 1 4; 0 store-clock 2 6; 1 work 2.5 9", want: "c0 late-work limitation"},
+		{name: "an early takeover", declared: true, history: "0 request 1; 0 work 1 1.2; 0 killed 1.25; 1 work 1.5 3", want: "c1 short-lease violation"},
+		{name: "a takeover after a late renewal", declared: true, history: "0 request 1; 0 request 2.9; 0 work 1 2.9; 0 killed 2.95; 1 work 4 5"},
+		{name: "a takeover after a release", declared: true, history: "0 request 1; 0 work 1 1.2; 0 claim 1.21; 0 killed 1.25; 1 work 1.5 3"},
+		{name: "a takeover after a lost write", declared: true, history: "0 request 1; 0 work 1 1.2; 0 lost-write 1.1 1.2; 0 killed 1.25; 1 work 1.5 3"},
+		{name: "an advisory lock", declared: true, work: history.Work{EndsWithProcess: true}, history: "0 request 1; 0 work 1 1.2; 0 killed 1.25; 1 work 1.5 3"},
 		{name: "a failure without a fault", history: "0 work 1 3; 1 fails 2", want: "c1 replica-fails violation"},
 		{name: "a failure after a fault", history: "0 work 1 3; 1 cut 1.5 1.6; 1 fails 2"},
 		{name: "a failure before a fault", history: "0 work 1 3; 1 fails 2; 1 cut 2.5 2.6", want: "c1 replica-fails violation"},
 		{name: "a job that fails if the lock is held", work: refuses, history: "0 work 1 3; 1 fails 2"},
 		{name: "such a job fails at work", work: refuses, history: "0 work 1 3; 0 fails 3", want: "c0 replica-fails violation"},
+		{name: "such a job loses a race", work: refuses, history: "0 work 1 3; 1 duplicate 0.5", want: "c1 replica-fails violation"},
+		{name: "such a job hides the cause", work: refuses, history: "0 work 1 3; 1 rejected 2", want: "c1 replica-fails violation"},
+		{name: "the lock of such a job is a row", work: refuses, history: "0 work 1 3; 1 duplicate-lock 2"},
 		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
 		{name: "an expired lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 4 3"},
 		{name: "a released lease", history: "1 claim 1 3; 1 work 1 2; 1 claim 2; 0 claim 2.1 3"},

@@ -59,6 +59,12 @@ func RequestHeadroom(requestTimeout time.Duration) time.Duration { return reques
 // so that the lease survives a renewal that fails.
 func renewalInterval(ttl time.Duration) time.Duration { return ttl / 3 }
 
+// LeastLeaseLeft is the least time for which a leader's lease lasts after any of the leader's
+// requests, if nothing keeps the leader from renewing. The request need not be a renewal, so the next
+// renewal may be due just then. A leader that renews two thirds into its lease has a third left. The
+// limit is a little less, to allow for a renewal that is late.
+func LeastLeaseLeft(ttl time.Duration) time.Duration { return ttl / 4 }
+
 // ShortestFixedLease is the least time for which a correct lock keeps a lease of the given length
 // if nobody renews it. The result is a tenth less than that length, to allow for clocks that drift.
 func ShortestFixedLease(lease time.Duration) time.Duration { return lease * 9 / 10 }

@@ -171,12 +171,12 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 // noteFailsIfHeld adds a note for the user if any probe ran with history.Work.FailsIfHeld set. That
 // field says that the application exits with an error, instead of waiting, when another replica has
 // the lock. The checker then does not report a process that fails before it has worked, so a real
-// failure at start-up would go unnoticed. The note is added even if no process has failed.
+// failure at start-up can go unnoticed. The note is added even if no process has failed.
 func (e *Planner) noteFailsIfHeld() {
 	assumed := func(x workload.Planned) bool { return x.Ran() && x.Result().Scenario.Probe.Profile.Work.FailsIfHeld }
 	if slices.ContainsFunc(e.Plan(), assumed) {
 		e.Note("the program is assumed to exit with an error if the lock is held, " +
-			"so a replica that fails before it works is not reported")
+			"so a replica that fails before it works may not be reported")
 	}
 }
 

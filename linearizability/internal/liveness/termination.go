@@ -185,9 +185,8 @@ func ReplicaSucceeds(p *timeline.Pass) {
 			// Only exits before the first fault are checked.
 		case e.Phase == history.OK:
 			p.Tally.Count(index.NotExempt)
-		case p.Exempts(p.Profile.Work.FailsIfHeld && !worked[e.Client], index.ExemptMayBeHeld):
-			// Some applications exit with an error if the lock is held. That excuses only a process
-			// that has not worked, because a process that has worked did get the lock.
+		case p.Exempts(!worked[e.Client] && mayReportHeldLock(p, &e), index.ExemptMayBeHeld):
+			// A process that has worked did get the lock, so a held lock does not explain its exit.
 		case p.Exempts(stallExplainsExit(p, i, worked[e.Client]), index.ExemptStalled):
 		default:
 			s := verdict.Symptom{Kind: verdict.ReplicaFails, Note: "fails without a fault", Client: e.Client, At: at}
@@ -195,6 +194,18 @@ func ReplicaSucceeds(p *timeline.Pass) {
 				"failed, though nothing was disturbed%s", index.DetailSuffix(e.Detail))
 		}
 	}
+}
+
+// mayReportHeldLock reports whether a replica may have exited with an error because the lock was held,
+// as some applications do. Such an application can still fail for another reason. For example, c0 and
+// c1 start together and race to create a table, and c1 fails with a duplicate key.
+func mayReportHeldLock(p *timeline.Pass, exit *history.Event) bool {
+	if !p.Profile.Work.FailsIfHeld || exit.Refused {
+		return false
+	}
+	// The words of the error count only if the requests do not decide, because a lock that is a row
+	// reports a duplicate key too. The exits of an application with tasks never have Held.
+	return exit.Held || p.Kind == history.KindTasks || timeline.ReadError(exit.Detail) != timeline.ServerError
 }
 
 // stallExplainsExit reports whether a stall may have made a replica's process exit with an error, by

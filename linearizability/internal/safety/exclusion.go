@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
@@ -256,10 +257,20 @@ func excuse(p *timeline.Pass, h *index.Hold) time.Duration {
 // But that renewal must fail. So if the lock has a lease, the fault is an excuse only if h ends
 // within one ttl of the end of the fault. A replica that renews rarely gets longer: until soon
 // after its next renewal. The overlap must also follow the fault closely; see overlapFollowsFault.
+//
+// A wrong clock shortens a lease only by its error. So it is no excuse if the error is so small that
+// the leader still renews in time.
 func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
 	notice := max(p.TTL, p.Profile.RenewEvery.D()+limits.ReplicaNotice(p.TTL))
 	first := index.Never
+	shift := time.Duration(0) // the sum of the errors of the server's clock so far
 	for _, f := range p.Faults {
+		if f.Effect == fault.StoreClock {
+			shift = min(shift+time.Duration(f.Amount).Abs(), history.Forever)
+			if leaderRenews(p) && shift < p.Brief {
+				continue
+			}
+		}
 		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= notice
 		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
 			first = min(first, f.From)
@@ -301,20 +312,19 @@ const lacksCancellation = "a way to cancel work that has already begun"
 // workUnderWay returns the time from which a replica's hold h is excused, or Never. For example, c0
 // checks its lease, finds it valid, and is paused before it does its next unit of work. The lease
 // expires, and c1 takes over. When c0 runs again, it does that unit, however good the lock is. The
-// excuse begins with the first pause, stall or delayed message that can have made work late in this
-// way.
+// excuse begins as soon as a pause, stall or delayed message can have made work late in this way.
 func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	first := index.Never
 
 	for _, pause := range p.Pauses(h.Client) {
 		if pause.Overlaps(h.Acquire.From, h.To) && stopsInTime(p, h, pause.To) {
-			first = min(first, pause.From)
+			first = min(first, lapseInPause(p, h, pause))
 		}
 	}
 
-	// A long stall of the host acts like a pause, with two more conditions. The replica's work must
+	// A long stall of the host acts like a pause, with one more condition. The replica's work must
 	// have a gap during the stall, because the history does not say which processes a stall has
-	// stopped. And the excuse begins only once the lease can have run out.
+	// stopped.
 	for _, stall := range p.StallsAtWork(h) {
 		if silent := silentFrom(p, h, stall); silent != index.Never && stopsInTime(p, h, stall.To) {
 			first = min(first, max(silent, p.ReplicaLapse(h.Client, stall, h.From)))
@@ -332,6 +342,32 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 		}
 	}
 	return first
+}
+
+// lapseInPause returns the earliest time at which a pause may have let the lease of a replica's hold
+// h run out. A pause only makes time pass, so it does not explain why c1 takes over while the lease of
+// the paused c0 is still valid. A lease of unknown length may run out at once.
+func lapseInPause(p *timeline.Pass, h *index.Hold, pause index.Span) time.Duration {
+	if p.Contract.Lease != history.Renewed {
+		return pause.From
+	}
+	return max(p.ReplicaLapse(h.Client, pause, h.From), leaseLastsUntil(p, h.Client, pause.From))
+}
+
+// leaderRenews reports whether the subject is a service whose leader was seen to keep renewing a lease
+// of known length. A job does not count, because its requests may all be part of its work.
+func leaderRenews(p *timeline.Pass) bool {
+	return p.Contract.Lease == history.Renewed && p.Profile.RenewEvery > 0 && !p.Profile.Work.Job
+}
+
+// leaseLastsUntil returns the time until which the lease of a leader lasts at least, if the leader
+// was undisturbed until the given time and then stopped renewing. It returns 0 if that is unknown.
+func leaseLastsUntil(p *timeline.Pass, client int, stopped time.Duration) time.Duration {
+	q := p.LastRequest(client, stopped)
+	if q.Op != history.OpRequest || !leaderRenews(p) {
+		return 0
+	}
+	return q.Time() + limits.LeastLeaseLeft(p.TTL)
 }
 
 // stopsInTime reports whether a replica that was kept from running until the time "resumed" stopped

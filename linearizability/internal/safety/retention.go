@@ -20,6 +20,7 @@ import (
 var retentionRules = []timeline.Rule{
 	{Property: verdict.LeaseKept, Check: leaseRetained},
 	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
+	{Property: verdict.LeaseKept, Check: leaderLeaseAsDeclared},
 	{Property: verdict.LeaseKept, Check: leaseIsPermanent, AnyRun: true},
 	{Property: verdict.Recovery, Check: grantReplicated},
 }
@@ -151,6 +152,45 @@ func leaseAsDeclared(p *timeline.Pass) {
 			p.Report(s, []int{h.Began, h.Ended, next.Began},
 				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
 				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
+		}
+	}
+}
+
+// leaderLeaseAsDeclared is like leaseAsDeclared, for the lease that the user has declared for an
+// application. The time limits of the other rules grow with that lease, so a declaration that is far
+// too long would hide late work. The rule does not apply if the requests state the lease (Deadline),
+// or if a crash may free the lock at once.
+func leaderLeaseAsDeclared(p *timeline.Pass) {
+	if !p.HasReplicas() || !leaderRenews(p) || p.Profile.Deadline || p.Profile.Work.EndsWithProcess {
+		return
+	}
+	holds := p.AllHolds()
+	for i := 1; i < len(holds); i++ {
+		h := holds[i-1]
+		next := holds[i]
+		// Look for a leader that was killed at work, and had not released the lock when another took over.
+		exit := p.LastEvent(h.Client, next.From, history.OpExit, history.OpClaim)
+		if next.Client == h.Client || exit < h.Ended {
+			continue
+		}
+		e := &p.Index.Events[exit]
+		killed := e.Op == history.OpExit && e.Phase == history.Info
+		atWork := e.Time()-h.To <= limits.LongestWorkGap(p.Profile.Work, p.TTL) &&
+			p.LastEvent(h.Client, e.Time(), history.OpStart) < h.Began
+		if !killed || !atWork {
+			continue
+		}
+		if next.From >= leaseLastsUntil(p, h.Client, e.Time()) {
+			p.Tally.Count(index.NotExempt)
+			continue
+		}
+		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return f.From <= next.From })
+		stalled := p.Stalled(max(h.Acquire.From, e.Time()-p.TTL), e.Time(), limits.LongStall(p.TTL))
+		if !p.Exempts(disturbed || stalled, index.ExemptDisturbed) {
+			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Client: next.Client, At: next.From}
+			p.Report(s, []int{p.LastEvent(h.Client, e.Time(), history.OpRequest), exit, next.Began},
+				"took over %s after c%d had crashed, though the declared lease lasts %s",
+				workTime(next.From-e.Time()), h.Client, index.Text(p.TTL))
 		}
 	}
 }

@@ -218,8 +218,8 @@ const (
 	ServerError
 )
 
-// These patterns classify the text of an error. They are used only to decide whether a stall can
-// explain the error. A match never makes a run pass, because what a stall explains is undecided.
+// These patterns classify the text of an error. They are used to decide whether a stall or a held lock
+// can explain the error. A match never makes a run pass, because what a stall explains is undecided.
 var (
 	timeoutWords = regexp.MustCompile(`(?i)timed?[ _-]?out|\bin time\b|deadline|expire|status 124`)
 	serverWords  = regexp.MustCompile(`(?i)deadlock|duplicate (key|entry|column)|unique ?(constraint|violation)|` +
