@@ -130,7 +130,7 @@ func (r *Result) countFrom(since, end time.Duration) {
 	}
 	for i := range r.Requests {
 		q := &r.Requests[i]
-		shift(&q.Sent, &q.Delivered, &q.Answered)
+		shift(&q.Sent, &q.Delivered, &q.Replied, &q.Answered)
 	}
 	for i := range r.Firings {
 		x := &r.Firings[i]

@@ -57,6 +57,8 @@ type Request struct {
 	Sent      time.Duration `json:"sent_ns"`
 	Delivered time.Duration `json:"delivered_ns,omitempty"`
 	Answered  time.Duration `json:"answered_ns,omitempty"`
+	// Replied is when the server sent the reply. Unlike Answered, it includes no delay on the way back.
+	Replied time.Duration `json:"-"`
 	// Fault is the fault that fired at this request, if any.
 	Fault fault.Effect `json:"fault,omitempty"`
 
@@ -117,7 +119,12 @@ func (l *Log) Sent(r Request) ID {
 func (l *Log) Delivered(id ID) { l.update(id, func(r *Request) { r.Delivered = l.now() }) }
 
 // Replied records the server's reply, which the client may never get.
-func (l *Log) Replied(id ID, reply string) { l.update(id, func(r *Request) { r.Reply = reply }) }
+func (l *Log) Replied(id ID, reply string) {
+	l.update(id, func(r *Request) {
+		r.Reply = reply
+		r.Replied = l.now()
+	})
+}
 
 // Answered records that the reply is passed to the client now.
 func (l *Log) Answered(id ID) { l.update(id, func(r *Request) { r.Answered = l.now() }) }

@@ -7,7 +7,7 @@ package leader
 // applications do not wait for a lock that is held, and exit with an error instead, as "flock
 // --nonblock" does. The functions here recognize these applications from their exits and their
 // requests. The answer is stored in history.Work.FailsIfHeld, and makes the checker excuse a replica
-// that fails before it has worked.
+// that fails before it has worked, unless that failure has another cause; see markExits.
 
 import (
 	"cmp"
@@ -154,6 +154,20 @@ func (c *classifier) wasRefusedLock(l *lifetime, requests []wire.Request) bool {
 		}
 	}
 	return false
+}
+
+// markExits records in h why each process failed, as far as the requests show it. It sets Refused
+// on the exit if they show a cause other than a held lock, and Held if a held lock may be the cause.
+// An application that fails on a held lock is thus still blamed for a deadlock, for example.
+func (c *classifier) markExits(h history.Events, requests []wire.Request) {
+	all := lifetimes(h)
+	for _, l := range all {
+		if l.failed() {
+			exit := &h[slices.Index(h, l.exit)]
+			exit.Refused = c.failedOtherwise(l, requests)
+			exit.Held = c.wasRefusedLock(l, requests) || c.heldOut(l, all, requests)
+		}
+	}
 }
 
 // failsIfHeld reports whether the application exits with an error when another replica holds the

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -89,6 +90,31 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				claim.Phase = history.Info
 			}
 			events = append(events, claim)
+		}
+	}
+	return events
+}
+
+// lateGrants returns a second history.OpRequest for each request that may have waited in the server
+// until the lock was granted. For example, c1 asks for the lock, and the server replies a minute later,
+// when c0 has released it. The lease of c1 may be as new as that reply, so the event has the time at
+// which the server sent the reply. A delay on the way back does not extend the lease.
+//
+// A request counts only if its replica was idle while the request waited, and then began to work. A
+// leader that watches the lock while it works gets no new lease from a reply. The history h must have
+// the events of leaseEvents, and p has the stalls of the host.
+func (c *classifier) lateGrants(p *history.Params, h history.Events, requests []wire.Request) (events history.Events) {
+	for _, q := range requests {
+		waited := q.Delivered > 0 && q.Replied-q.Delivered-p.Stalled(q.Delivered, q.Replied) > limits.WorkSlack
+		if !waited || q.Background || !c.NamesLock(q) || q.Outcome() == wire.Refused {
+			continue
+		}
+		next := slices.IndexFunc(h, func(e history.Event) bool {
+			endsWait := e.Op == history.OpWork || e.Op == history.OpExit || e.Op == history.OpClaim
+			return endsWait && e.Client == q.Client && e.Time() > q.Delivered
+		})
+		if next >= 0 && h[next].Op == history.OpWork && h[next].Time() >= q.Replied {
+			events = append(events, history.Event{At: int64(q.Replied), Op: history.OpRequest, Phase: history.Info, Client: q.Client})
 		}
 	}
 	return events

@@ -184,6 +184,7 @@ func (g *group) measureLock(r *executor.Result) {
 	})
 	m.Work.LockRequests = g.ForAnyProbe(c.lockPattern(requests, polls))
 	c.SetLock(regexp.MustCompile(m.Work.LockRequests))
+	m.Work.EndsWithProcess = slices.ContainsFunc(requests, mayEndWithProcess)
 	m.Lease = g.app.TTL
 	m.Renewed = true
 	// Take the length of the lease from the last of the leader's lock requests that asks for an
@@ -200,6 +201,14 @@ func (g *group) measureLock(r *executor.Result) {
 			m.Deadline = true
 		}
 	}
+}
+
+// mayEndWithProcess reports whether q may have taken a lock that is freed at once when its holder
+// dies: a native lock, a file, or a row in a transaction that is still open. A request in an unknown
+// protocol may be any of those.
+func mayEndWithProcess(q wire.Request) bool {
+	inTransaction := q.Outcome() == wire.Applied && q.TookEffect() == 0
+	return q.Takes != wire.Hold{} || q.File || q.Opaque || inTransaction
 }
 
 // lockFunction matches SQL that takes, releases or inspects a lock which the server itself keeps: an

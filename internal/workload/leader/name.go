@@ -48,7 +48,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 	alwaysStuck := s.Kind == verdict.Stuck && (p.Profile.Permanent || p.Profile.Takeover == 0)
 	// Many different faults lead to each of these failures, and all of them show the same problem of
 	// the lock. So blame the lock as a whole, and not the fault of this probe.
-	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || alwaysStuck {
+	if s.Kind == verdict.StaleHolder || s.Kind == verdict.Overwrite || s.Kind == verdict.ShortLease || alwaysStuck {
 		return workload.Mechanism{Call: workload.LockCall, Trigger: workload.AnyFault, Symptom: s.Kind}
 	}
 	m := workload.ByFault(p, s)

@@ -168,8 +168,10 @@ func (g *group) addLeases(r *executor.Result) error {
 	if w := &g.probe.Profile.Work; w.Job && c.failsIfHeldLater(r.History, r.Requests, w.Startup.D()) {
 		w.FailsIfHeld = true
 	}
+	c.markExits(r.History, r.Requests)
 	c.addDelays(r.History, r.Requests)
 	r.AddEvents(c.leaseEvents(r.History, r.Requests))
+	r.AddEvents(c.lateGrants(&r.Params, r.History, r.Requests))
 	return nil
 }
 

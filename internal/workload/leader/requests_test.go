@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -128,6 +129,72 @@ func TestFailsIfHeld(t *testing.T) {
 	}
 	if converse("orders").failsIfHeld(h[:5], true) {
 		t.Error("a job that never succeeds again is taken for one that fails if the lock is held")
+	}
+}
+
+func TestExitsShowTheirCause(t *testing.T) {
+	for line, want := range map[string]history.Failure{
+		"1 SELECT pg_try_advisory_lock(1) -> f":         {Held: true},
+		"1 INSERT INTO locks VALUES (1) -> error 23505": {Held: true},
+		"1 SELECT owner FROM locks -> SELECT 1":         {Held: true},
+		"1 SELECT pg_advisory_lock(1) -> error 40P01":   {Refused: true},
+		"1 CREATE TABLE versions () -> error 23505":     {Refused: true},
+	} {
+		h := history.Events{
+			{Op: history.OpStart}, {Client: 1, Op: history.OpStart}, {At: 1, Op: history.OpWork},
+			{At: 5, Client: 1, Op: history.OpExit, Phase: history.Fail},
+		}
+		c := converse("orders", line)
+		c.markExits(h, c.log.Since(0))
+		if got := h[3].Failure; got != want {
+			t.Errorf("%s: got %+v, want %+v", line, got, want)
+		}
+	}
+}
+
+func TestLateGrants(t *testing.T) {
+	const s = time.Second
+	work := func(at time.Duration) history.Event { return history.Event{At: int64(at), Op: history.OpWork} }
+	for name, test := range map[string]struct {
+		replied time.Duration
+		history history.Events
+		stalls  []history.Stall
+		want    bool
+	}{
+		"a blocked acquire":        {replied: 6 * s, history: history.Events{work(9 * s)}, want: true},
+		"a delayed reply":          {replied: s + 1, history: history.Events{work(9 * s)}},
+		"a watch during the work":  {replied: 6 * s, history: history.Events{work(2 * s), work(9 * s)}},
+		"a reply to a dead leader": {replied: 6 * s, history: history.Events{{At: int64(2 * s), Op: history.OpExit}, work(9 * s)}},
+		"a stall of the host":      {replied: 6 * s, history: history.Events{work(9 * s)}, stalls: []history.Stall{{From: s, To: 6 * s}}},
+	} {
+		c := converse("tick", "0 SELECT pg_advisory_lock(1) -> SELECT 1")
+		all := c.log.Since(0)
+		q := all[len(all)-1]
+		if q.Replied == 0 {
+			t.Fatal("the log lacks the time of the reply")
+		}
+		q.Delivered = s
+		q.Replied = test.replied
+		q.Answered = 8 * s
+		got := c.lateGrants(&history.Params{Stalls: test.stalls}, test.history, []wire.Request{q})
+		if (len(got) > 0) != test.want || test.want && got[0].Time() != q.Replied {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestLocksThatEndWithProcess(t *testing.T) {
+	for want, conversations := range map[bool][][]string{
+		true:  {{"0 SELECT pg_try_advisory_lock(1) -> t"}, {"0 BEGIN -> BEGIN", "0 UPDATE locks SET owner = 1 -> UPDATE 1"}},
+		false: {{"0 UPDATE locks SET owner = 1 -> UPDATE 1"}, {"0 BEGIN -> BEGIN", "0 UPDATE locks SET owner = 1 -> UPDATE 1", "0 COMMIT -> COMMIT"}},
+	} {
+		for _, lines := range conversations {
+			c := converse("tick", lines...)
+			all := slices.DeleteFunc(c.log.Since(0), func(q wire.Request) bool { return !c.IsLockRequest(q) })
+			if got := slices.ContainsFunc(all, mayEndWithProcess); got != want {
+				t.Errorf("%q: got %t", lines, got)
+			}
+		}
 	}
 }
 
