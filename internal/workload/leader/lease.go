@@ -49,7 +49,10 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
 		// for the lock's requests is known. Without a pattern, any request may pass for one of the
 		// lock's, even one that sets the ttl of a cache entry.
-		if c.KnowsLock() {
+		//
+		// A refused request has set no ttl. For example, a leader may try SET NX before each renewal.
+		// If it is paused between the two, its lease still counts from the previous renewal.
+		if c.KnowsLock() && q.Outcome() != wire.Refused {
 			request.TTL = q.Lease
 		}
 		// Record every request that matches that pattern, even a unit of work, because one request

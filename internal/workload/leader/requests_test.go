@@ -152,6 +152,14 @@ func TestExitsShowTheirCause(t *testing.T) {
 	}
 }
 
+func TestRefusedRequestStatesNoLease(t *testing.T) {
+	c := converse("tick", "0 set job a nx px 9 -> +OK", "0 set job a nx px 9 -> $-1")
+	c.SetLock(regexp.MustCompile("job"))
+	if got := c.leaseEvents(nil, c.log.Since(0)); len(got) != 2 || got[0].TTL == 0 || got[1].TTL != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestLateGrants(t *testing.T) {
 	const s = time.Second
 	work := func(at time.Duration) history.Event { return history.Event{At: int64(at), Op: history.OpWork} }
