@@ -71,6 +71,8 @@ func TestTasks(t *testing.T) {
 		"one cut, two repetitions":    {first + "cut! c0 23-23; task! c0 24-27 Task=a;" + second, twice + ", " + mayRepeat},
 		"two faults, two repetitions": {first + "cut! c0 23-23; task! c0 24- Task=a; exit! c0 25 info;" + second, mayRepeat},
 		"a crash while requeuing":     {crashes + "request! c2 40 Task=a Claims; exit! c2 40 info;" + second + "task! c1 64-67 Task=a", mayRepeat},
+		"a race to requeue":           {crashes + "request! c2 58 Task=a Claims; late! c2 58-60;" + second + "task! c2 61-64 Task=a", twice + ", " + mayRepeat},
+		"a long delay in requeuing":   {crashes + "request! c2 40 Task=a Claims; late! c2 40-60;" + second + "task! c2 61-64 Task=a", mayRepeat},
 		"an outage hits two replicas": {first + "outage! c0 23-40; task! c1 41-44 Task=a; task! c2 60-63 Task=a", mayRepeat},
 		"an earlier stall":            {"stall c-1 5-14;" + first + "task! c1 20-23 Task=a", twice},
 		"a stall within one lease":    {first + claimed + "stall c-1 21-30; task! c1 22-25 Task=a", twice},

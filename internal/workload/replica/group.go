@@ -142,10 +142,13 @@ func (g *Group) Until(limit time.Duration, done func() bool) bool {
 
 // Wait sleeps for the duration t, or until the script stops, and reads the new requests from the
 // proxies' log meanwhile. Unlike the limit of Until, t is not extended when the host stalls.
-func (g *Group) Wait(t time.Duration) {
+func (g *Group) Wait(t time.Duration) { g.WaitFor(t, func() bool { return false }) }
+
+// WaitFor is like Wait, but returns early once done() is true.
+func (g *Group) WaitFor(t time.Duration, done func() bool) {
 	g.d.Until(t, func() bool {
 		g.scan()
-		return g.stopped != nil
+		return g.stopped != nil || done()
 	})
 }
 

@@ -109,6 +109,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
 	case faultinfo.Impact(f) == faulttable.Skews:
 		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
+	case s.Kind == verdict.RanTwice && r.Scenario.Probe.Point.Step == Requeue && r.Scenario.Probe.Reaction == script.Brief:
+		return title, "Two replicas can requeue the same task. Check that its claim has expired and requeue it in one atomic request."
 	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
 		return title, words.Advice + " If that only takes longer, give its time with --ttl. " +
 			"If tasks may be lost, use --delivery at-most-once."

@@ -87,8 +87,10 @@ type group struct {
 	tasks taskTracker
 	// load is the state of the user's --load command.
 	load load
-	// orphan is the ID of the task that was running when the script crashed its replica; see
-	// requeue.go. The ID is shortened as in the log of requests. It is set only in the step Requeue.
+	// orphanings lists the crashes during a task with which the step Requeue begins; see requeue.go.
+	orphanings []orphaning
+	// orphan is the ID of the latest orphan, shortened as in the log of requests. It is set only while
+	// the fault waits for a request that concerns that task.
 	orphan atomic.Pointer[string]
 }
 

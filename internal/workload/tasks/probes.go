@@ -91,6 +91,13 @@ func Probes(p history.Params) (probes []script.Probe) {
 			}
 		}
 	}
+	// Add a race at each request of a task's return to the queue; see strikeRequeue. Keep the delay brief.
+	// A correct application may guard those requests with a lease, which a long delay would outlast.
+	for i, kind := range Requests(p.Profile.Work.Tasks, Requeue) {
+		probe := probeAtRequest(requeueDelay(kind), script.Point{Step: Requeue, Index: i + 1})
+		probe.Reaction = script.Brief
+		probes = append(probes, probe)
+	}
 	// Add two more probes with a wrong clock. A replica with a wrong clock may take another replica's
 	// valid claim for an expired one, and run that task a second time. That can happen only while a
 	// task is claimed. So in these probes the script also delays acknowledgments, which keeps tasks

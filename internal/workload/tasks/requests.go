@@ -77,6 +77,11 @@ var scriptText = regexp.MustCompile(`^ \(.*\)`)
 // then cannot wait for the reply.
 const noReply = replica.Arrow + "no reply"
 
+// bareKind returns a kind from the profile without the remark that may have been appended to it.
+func bareKind(kind string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(kind, noReply), findsOrphan)
+}
+
 // findsNothing reports whether q was refused or got an empty reply, as a poll does that finds no task.
 func findsNothing(q wire.Request) bool {
 	return q.Outcome() == wire.Refused || emptyReply.MatchString(q.Reply)
@@ -125,12 +130,17 @@ func (g *group) chooseRequests() func(wire.Request) fault.Class {
 	kinds := &requestKinds{secrets: g.Secrets()}
 	at := g.probe.Point
 	all := Requests(g.probe.Profile.Work.Tasks, at.Step)
+	var filter orphanFilter
 	return func(q wire.Request) fault.Class {
 		kind := kinds.of(q)
+		var inRequest, inReply bool
+		if id := g.orphan.Load(); id != nil {
+			inRequest, inReply = filter.mentions(q, *id)
+		}
 		switch {
-		case at.Index < 1 || at.Index > len(all) || kind != strings.TrimSuffix(all[at.Index-1], noReply):
+		case at.Index < 1 || at.Index > len(all) || kind != bareKind(all[at.Index-1]):
 		case at.Step == Claim && findsNothing(q):
-		case at.Step == Requeue && !g.mentionsOrphan(q):
+		case at.Step == Requeue && !inRequest && !inReply:
 			// The same kind of request may also serve other tasks, for example to acknowledge them.
 		default:
 			return fault.ChosenRequests

@@ -251,14 +251,4 @@ func TestRedeliveryFollowsTheInterruptedRun(t *testing.T) {
 	if run, wait := Redelivery(r); run == nil || run.From != 30 || wait != 50 {
 		t.Errorf("got the run %+v and the wait %d", run, wait)
 	}
-
-	r.Params.Profile = &history.Profile{Work: history.Work{Tasks: history.TaskProfile{Claim: "RPOP: ready"}}}
-	for i, line := range []string{"ZRANGE leased -> [a]", "ZREM leased b -> 1", "ZREM leased a -> 1", "RPUSH ready a -> 1", "RPOP ready -> a"} {
-		text, reply, _ := strings.Cut(line, " -> ")
-		at := time.Duration(50 + i)
-		r.Requests = append(r.Requests, wire.Request{Op: strings.Fields(text)[0], Text: text, Reply: reply, Sent: at, Answered: at})
-	}
-	if got := measureRequeue(r); got != "ZRANGE: leased\nZREM: leased a\nRPUSH: ready a" {
-		t.Errorf("got the step %q", got)
-	}
 }

@@ -52,6 +52,10 @@ func worker(bug, address, queue string) {
 		time.Sleep(taskLength)
 	}
 	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
+	requeue := map[string]string{"requeues": "REQUEUE", "rechecks": "RECHECK"}[bug]
+	if requeue != "" {
+		take = "POP"
+	}
 	note := filepath.Join(os.Getenv("LOCKSIM_DIR"), "task")
 	if id, err := os.ReadFile(note); err == nil && bug == "remembers" {
 		fmt.Printf("begin %s\nend %[1]s\n", id)
@@ -68,6 +72,12 @@ func worker(bug, address, queue string) {
 			failed = failed || err != nil
 			if failed && reply != "+OK" {
 				continue
+			}
+		}
+		if requeue != "" {
+			reply, _ := apptest.AskWithin(time.Minute, address, "EXPIRED", queue, "next")
+			if id, ok := strings.CutPrefix(reply, "+"); ok {
+				_, _ = apptest.AskWithin(time.Minute, address, requeue, queue, id)
 			}
 		}
 		reply, err := apptest.AskWithin(time.Minute, address, take, queue, "next")
@@ -113,6 +123,7 @@ func startQueue(t *testing.T) string {
 	var mu sync.Mutex
 	queues, hidden := map[string][]string{}, map[string]time.Time{}
 	lastWorker := map[string]string{} // by queue, the last worker to send OTHERS
+	taken := map[string]time.Time{}   // when each task was handed out, until it is acknowledged or requeued
 	hides := map[string]time.Duration{"CLAIM": apptest.Lease, "POP": time.Hour}
 	serve := func(conn net.Conn) {
 		defer conn.Close()
@@ -123,6 +134,7 @@ func startQueue(t *testing.T) string {
 		mu.Lock()
 		defer mu.Unlock()
 		reply := "+OK"
+		expired := func(id string) bool { return !taken[queue+id].IsZero() && time.Since(taken[queue+id]) > apptest.Lease }
 		switch i := slices.IndexFunc(queues[queue], func(id string) bool { return time.Now().After(hidden[queue+id]) }); {
 		case op == "PUSH":
 			queues[queue] = append(queues[queue], id)
@@ -132,11 +144,18 @@ func startQueue(t *testing.T) string {
 			lastWorker[queue] = id
 		case op == "ACK":
 			hidden[queue+id] = time.Now().Add(time.Hour)
-		case i < 0:
+			delete(taken, queue+id)
+		case op == "EXPIRED" && slices.ContainsFunc(queues[queue], expired):
+			reply = "+" + queues[queue][slices.IndexFunc(queues[queue], expired)]
+		case op == "REQUEUE", op == "RECHECK" && expired(id):
+			delete(hidden, queue+id)
+			delete(taken, queue+id)
+		case op == "EXPIRED", op == "RECHECK", i < 0:
 			reply = "$-1"
 		default:
 			id = queues[queue][i]
 			reply, hidden[queue+id] = "+"+id, time.Now().Add(hides[op])
+			taken[queue+id] = time.Now()
 		}
 		fmt.Fprint(conn, reply+"\r\n")
 	}
@@ -196,6 +215,8 @@ func TestTasksUnderFaults(t *testing.T) {
 		"depends on the others":  {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 		"finishes nothing alone": {"pretends", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 		"hidden by the others":   {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"requeues twice":         {"requeues", "", "requeue/2/delay-request", "task/late/ran-twice"},
+		"requeues once":          {"rechecks", "", "requeue/1/delay-reply,requeue/2/delay-request", ""},
 	}, func(t *testing.T, _ string, c test) {
 		a := workers(c.bug)
 		a.Delivery = c.delivery

@@ -78,6 +78,10 @@ func Latency(lease time.Duration) time.Duration { return lease / 4 }
 // lock must still keep the task from running twice.
 func RaceDelay(lease time.Duration) time.Duration { return min(lease/5, time.Second/2) }
 
+// RequeueRaces is the time after which a probe begins no further race for the task of a crashed
+// replica. Each race must first wait for a lease to expire, which takes minutes in some queues.
+const RequeueRaces = 30 * time.Second
+
 // ---- Libraries: holds ----
 
 // PastExpiry is how long a lease that the library renews is held between two tries of the observer.
