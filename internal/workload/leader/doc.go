@@ -21,20 +21,21 @@
 // Begin reading at [Play], which runs one probe, and go on with steps.go. The following files play
 // the probes:
 //
-//	play.go     runs one probe, and completes its result
-//	probes.go   lists the probes
-//	steps.go    the scripts: when replicas start, and when faults begin and end
-//	group.go    starts a leader and its standbys, and waits for them
-//	measure.go  the first run, and the profile that is measured from it
-//	work.go     classifies requests, and drops work that had no effect, such as rolled-back writes
-//	lease.go    which requests renew or release the lock
-//	exits.go    whether a replica has failed only because the lock was held
-//	turns.go    whether the replicas take turns, and so have no leader
+//	play.go       runs one probe, and completes its result
+//	probes.go     lists the probes
+//	steps.go      the scripts: when replicas start, and when faults begin and end
+//	latereply.go  the probes that show a lease that is counted from a late reply
+//	group.go      starts a leader and its standbys, and waits for them
+//	measure.go    the first run, and the profile that is measured from it
+//	work.go       classifies requests, and drops work that had no effect, such as rolled-back writes
+//	lease.go      which requests renew or release the lock
+//	exits.go      whether a replica has failed only because the lock was held
+//	turns.go      whether the replicas take turns, and so have no leader
 //
 // The remaining three files connect the package to package explore, which schedules the probes and
 // reports the findings. No other file may read the checker's verdicts.
 //
-//	workload.go  the workload.Workload
-//	plan.go      measures the application, and chooses its probes
-//	name.go      the mechanisms, titles and advice of findings
+//	workload.go   the workload.Workload
+//	plan.go       measures the application, and chooses its probes
+//	name.go       the mechanisms, titles and advice of findings
 package leader

@@ -59,6 +59,10 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Trigger = workload.CanceledCall
 	case faultinfo.Impact(f) == faulttable.Pauses:
 		m.Trigger = paused
+	case p.Reaction == cutOff:
+		// Whichever reply was late, the victim is then a leader that cannot renew. A leader that never
+		// stops fails all of these probes, and must get only one finding.
+		m.Call = Leader
 	case f.Target == fault.Store:
 		// A fault of the server hits the leader too, and mostly shows the same bugs as a partition of the
 		// leader. So blame the step Leader, which lets Grouping list both under one finding.
@@ -129,6 +133,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:
 		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
+	case p.Reaction == cutOff:
+		return unlocked, "Count a lease from when its request was sent, and not from the reply. Stop all work before that lease ends."
 	case p.Point.Step == Takeover:
 		return cause + " lets two replicas work",
 			"Replace a stale lock in one atomic request, which fails if another replica has done so first."

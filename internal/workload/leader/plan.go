@@ -149,14 +149,19 @@ func (e *planner) planFaults() {
 		starting = append(starting, leading...)
 	}
 	e.AddSupported(Probes(work, Params(calm.Scenario).TTL))
-	e.AddSupported(StartProbes(e.startSites(starting), work.Job))
+	e.AddSupported(lateReplyProbes(work, Leader, renewalSite(leading)))
+	sites := e.startSites(starting)
+	e.AddSupported(StartProbes(sites, work.Job))
+	e.AddSupported(lateReplyProbes(work, Starting, sites...))
 	// Plan faults at the requests with which the standby took over in the last crash of the
 	// measurement. Leave out its polls, with which it only waited for the lease to expire. An
 	// operation, such as GET, counts as a poll if standbys send it, but the leader did not need it to
 	// take the free lock.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
-	e.AddSupported(TakeoverProbes(e.startSites(takeover)))
+	sites = e.startSites(takeover)
+	e.AddSupported(TakeoverProbes(sites))
+	e.AddSupported(lateReplyProbes(work, Takeover, sites...))
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.NoteNotTested("faults at renewals", "the leader was not seen to send any")
 	}

@@ -61,6 +61,10 @@ var electors = map[string]func(address, lock string){
 	"copies":          elector{take: "SET", trusts: apptest.Lease / 2, copies: 5 * apptest.Lease}.run,
 	"hangs":           elector{take: "SET", trusts: apptest.Lease / 2, hangs: 5 * apptest.Lease}.run,
 	"chatty":          chatty,
+
+	"patient":               patient{take: "SET"}.run,
+	"late-grant":            patient{take: "SET", fromReply: "SET"}.run,
+	"late-renewal-unstated": patient{take: "TAKE", fromReply: "RENEW"}.run,
 }
 
 // chatty is a service whose standby prints "no tick". The first replica must lead throughout, however

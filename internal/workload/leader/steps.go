@@ -203,6 +203,8 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	switch {
 	case !g.Until(g.WorkLimit()+g.probe.Profile.RenewEvery.D(), g.Fired):
 		// The fault has not fired.
+	case g.probe.Reaction == cutOff:
+		g.deliverAndCutOff(end)
 	case replica.BreaksConnections(f) && g.probe.Reaction != script.Long:
 		// A fault that breaks connections has two probes. In the one with script.Long, the fault lasts.
 		// This is the other one, in which the fault ends well before the lease does.
@@ -275,6 +277,8 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	switch {
 	case faultinfo.Instant(f) || !g.Fired():
 		// The fault is over already, or has not fired.
+	case g.probe.Reaction == cutOff:
+		g.deliverAndCutOff(end)
 	case f.AtRequest():
 		// Of the faults that are aimed at a request, only a crash gets here. So the victim has crashed
 		// while taking the lock, and the contender must still get the lock.

@@ -251,6 +251,19 @@ func RestOfAttempt(lease time.Duration) time.Duration { return lease / 3 }
 // complete, and the next is nearly a whole interval away.
 func AfterRenewal(renewEvery time.Duration) time.Duration { return renewEvery / 10 }
 
+// LateGrant is how long the reply to a starting replica is delayed, to test from when the replica
+// counts its lease. Only a quarter of the lease is left when the reply arrives. A
+// longer delay would make more replicas time out, and never see the reply.
+func LateGrant(lease time.Duration) time.Duration { return lease * 3 / 4 }
+
+// LateRenewal is like LateGrant, for the reply to a leader's renewal. Suppose that the leader relies
+// on its lease for a time T after each reply. The delay must be less than T-renewEvery, or the leader
+// gives up before the reply comes. It must be more than lease-T+workEvery, or no unit of work need
+// follow the end of the lease. The result is midway between these bounds, whatever T is.
+func LateRenewal(lease, renewEvery, workEvery time.Duration) time.Duration {
+	return (lease - renewEvery + workEvery) / 2
+}
+
 // SuccessorWork is how long a fault goes on after another replica has begun to work, so that an
 // overlap with the former leader is long enough to show.
 func SuccessorWork(lease time.Duration) time.Duration { return lease / 3 }
