@@ -89,11 +89,18 @@ var taskMoments = map[string]string{
 // represented by the symptom s of the run r.
 func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice string) {
 	f := taskFault(r.Scenario.Probe)
+	step := r.Scenario.Probe.Point.Step
+	race := step == Requeue && r.Scenario.Probe.Reaction == script.Brief
+	if race && s.Lacks != "" {
+		// The repetition that the delivery allows is due to the crash with which the probe begins.
+		f = fault.Fault{Effect: fault.Crash}
+		step = Work
+	}
 	words := symptomtext.Describe(s.Kind)
 	title = words.Title + ", without any fault"
 	if cause := faultinfo.Noun(f); cause != "" {
 		if faultinfo.Impact(f) != faulttable.Skews {
-			cause += taskMoments[r.Scenario.Probe.Point.Step]
+			cause += taskMoments[step]
 		}
 		if StaysDown(*r.Scenario.Probe) {
 			cause += ", with no restart,"
@@ -109,7 +116,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
 	case faultinfo.Impact(f) == faulttable.Skews:
 		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
-	case s.Kind == verdict.RanTwice && r.Scenario.Probe.Point.Step == Requeue && r.Scenario.Probe.Reaction == script.Brief:
+	case s.Kind == verdict.RanTwice && race:
 		return title, "Two replicas can requeue the same task. Check that its claim has expired and requeue it in one atomic request."
 	case s.Kind == verdict.TaskLost && f.Effect != "" && delivery == history.AtLeastOnce:
 		return title, words.Advice + " If that only takes longer, give its time with --ttl. " +

@@ -9,8 +9,10 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -49,6 +51,16 @@ func TestRequeueIsMeasuredAndRaced(t *testing.T) {
 		}
 		if step != c.step || !slices.Equal(races, strings.Fields(c.races)) {
 			t.Errorf("%s: got the step %q and the races %q", name, step, races)
+		}
+	}
+}
+
+func TestRaceIsBlamedOnlyForTheExtraRun(t *testing.T) {
+	r := new(executor.Result)
+	r.Scenario.Probe = new(probeAtRequest(fault.DelayReply, script.Point{Step: Requeue, Index: 1}))
+	for lacks, want := range map[string]string{"": "A late reply while", "exactly-once delivery": "A crash during a task"} {
+		if title, _ := (Workload{}).Describe(r, verdict.Symptom{Kind: verdict.RanTwice, Lacks: lacks}); !strings.HasPrefix(title, want) {
+			t.Errorf("got the title %q, want %q", title, want)
 		}
 	}
 }
