@@ -68,7 +68,7 @@ const (
 	// was active. Client is 0.
 	OpStall
 	// OpStart (info) records that the client's new process has reached the server. For a replica,
-	// it records that the process has started.
+	// and after a crash in a random run, it records that the process has started.
 	OpStart
 	// OpRequest (info) records that the client sent a request. Lock is set if the request names the
 	// lock. For a replica, the event records that the server got a request of the replica's lock,

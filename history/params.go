@@ -73,6 +73,10 @@ type Params struct {
 	// a random run it is optional, and the checker reads only its fields Deadline,
 	// OtherLacksDeadline, LossSignal and Session.
 	Profile *Profile `json:"profile,omitzero"`
+	// UnrecordedFaults means that calls and leases may have failed for reasons that the history does not
+	// show, for example because the subject itself cancels some calls. Such failures are then not blamed
+	// on the lock, unless they break a promise. A history without a Profile is treated in the same way.
+	UnrecordedFaults bool `json:"unrecorded_faults,omitzero"`
 	// RequestTimeout is the timeout for one request that the clients were given. The default is TTL/6.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every warning and every limitation a violation; see Contract.

@@ -76,7 +76,7 @@ type Promises struct {
 	Fairness
 	Cleanup
 	// Replicated promises that the lock is granted only once a replica of the server has the grant, so that a
-	// failover does not lose it. Only probes check it.
+	// failover does not lose it.
 	Replicated bool `json:"replicated,omitzero"`
 	// RenewalOff promises that a lease can be acquired without automatic renewal, and then
 	// expires by its holder's clock. Without it, the workload lets no lease expire.

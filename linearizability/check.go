@@ -45,7 +45,7 @@ func Check(ctx context.Context, p history.Params, h history.Events) verdict.Verd
 			v.Malformed = err.Error()
 			property.Detail = "malformed history: " + err.Error()
 		case ctx.Err() != nil:
-		case def.Name == verdict.MutualExclusion, def.Name == verdict.TokenOrder, def.Name == verdict.Progress && t.IsProbe():
+		case def.Name == verdict.MutualExclusion, def.Name == verdict.TokenOrder, def.Name == verdict.Progress:
 			// This property is decided by the rules of the default invariants, which the call of
 			// "conclude" below applies. Until then, the result is only a placeholder.
 			property = verdict.Property{Verdict: verdict.NotApplicable}
@@ -85,7 +85,7 @@ func CheckExclusion(p history.Params, h history.Events) verdict.Property {
 		return v.Properties[0]
 	}
 	v.Properties[0].Verdict = verdict.OK
-	rule := timeline.Rule{Property: verdict.MutualExclusion, Check: safety.MutualExclusion, AnyRun: true}
+	rule := timeline.Rule{Property: verdict.MutualExclusion, Check: safety.MutualExclusion}
 	applyRules(context.Background(), &v, t, []timeline.Rule{rule})
 	return v.Properties[0]
 }

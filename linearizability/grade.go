@@ -140,9 +140,6 @@ func needsTime(ctx context.Context, t *timeline.Timeline, p *verdict.Property) b
 // gravest first, and updates the properties of v to match.
 func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, rules []timeline.Rule) {
 	for _, rule := range rules {
-		if !rule.AnyRun && !t.IsProbe() {
-			continue
-		}
 		strict := t.Strictly(ctx)
 		property := find(v, rule.Property)
 		for _, s := range firstOfEachKind(apply(rule, strict)) {
@@ -163,6 +160,8 @@ func applyRules(ctx context.Context, v *verdict.Verdict, t *timeline.Timeline, r
 		case rule.Property == verdict.MutualExclusion && !t.HasReplicas():
 			property.Verdict = verdict.OK
 			property.Detail = withinPermits(t.Permits()) + " in " + humanize.Counted(len(t.Index.Grants), "grant")
+		case !t.IsProbe() && strings.HasPrefix(property.Detail, "cannot be checked"):
+			// The lock promises more than this rule tests, so OK would claim too much.
 		case property.Verdict == verdict.NotApplicable && strict.Tally[index.NotExempt] > 0:
 			// The property has no result yet, and this rule has tested it.
 			property.Verdict = verdict.OK
@@ -404,8 +403,8 @@ func likelyLeases(t *timeline.Timeline) []history.LeaseKind {
 }
 
 // The function "show" updates the property p to reflect its symptom s. The verdict of a random run
-// lists no symptoms, so there p.Detail must also tell the user about a limitation or a missing
-// declaration.
+// lists no symptoms, so there p.Detail must also tell the user about a warning, a limitation or a
+// missing declaration.
 func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 	shown := verdictops.PropertyOf(s)
 	shown.Name = p.Name
@@ -421,6 +420,12 @@ func show(p *verdict.Property, s verdict.Symptom, t *timeline.Timeline) {
 		// because PropertyOf marks the result of a limitation as informational.
 	case p.Verdict == verdict.Violation && !p.Informational:
 		// The property is already violated, and keeps that description.
+		return
+	case s.Grade == verdict.GradeWarning:
+		// A warning never changes the status, even if a stall leaves the warning undecided.
+		if p.Verdict == verdict.OK && p.Lacks == "" && !s.Undecided {
+			p.Detail = "warning: " + s.Detail
+		}
 		return
 	case s.Grade == verdict.GradeLimitation:
 		// Any other limitation changes only the description, and not the status. An undecided property

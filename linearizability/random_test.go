@@ -69,15 +69,15 @@ func TestRandomRunHonorsTheContract(t *testing.T) {
 		{"fixed; crash c0 1; acquire c0 2-1200; acquire c1 2-1201", overlaps},
 		{"tied; acquire c0 0-5000; cut! c0 10-2000; acquire c1 2-5001", overlaps},
 		// A fault makes a lease older only if the fault may have held up the grant.
-		{"fixed; acquire c0 0-5000; cut! c0 4100-4101; acquire c1 2-5001", overlaps},
-		{"fixed; acquire c0 0-5000; cut! c0 4100-4900; acquire c1 2-5001", excused},
-		{"fixed; acquire c0 0-5000; cut! c0 4100-4101; cut! c0 4500-4900; acquire c1 2-5001", excused},
+		{"fixed; acquire c0 2000-5000; cut! c0 4100-4101; acquire c1 2002-5001", overlaps},
+		{"fixed; acquire c0 2000-5000; cut! c0 4100-4900; acquire c1 2002-5001", excused},
+		{"fixed; acquire c0 2000-5000; cut! c0 4100-4101; cut! c0 4500-4900; acquire c1 2002-5001", excused},
 		{"fixed; acquire c0 0-5000 LeaseFrom=4800000000; cut! c0 10-4700; acquire c1 2-5001", overlaps},
-		{"fixed; acquire c0 0-5000 LeaseFrom=4100000000; cut! c0 4100-4101; acquire c1 2-5001", excused},
+		{"fixed; acquire c0 2000-5000 LeaseFrom=4100000000; cut! c0 4100-4101; acquire c1 2002-5001", excused},
 		{"fixed; acquire c0 0-5000 LeaseFrom=4800000000; pause! c0 10-4799; acquire c1 2-5001", excused},
 		// A server fault counts only once the lease has begun.
 		{"renewed deadline; acquire c0 0-5000; lost-write! c0 10-11; acquire c1 2-5001", overlaps},
-		{"renewed deadline; acquire c0 0-5000; lost-write! c0 4990-4991; acquire c1 2-5001", excused},
+		{"renewed deadline; acquire c0 2000-5000; lost-write! c0 4990-4991; acquire c1 2002-5001", excused},
 		// A fault from before the acquire excuses an overlap only if the lock has a session.
 		{"renewed; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", overlaps + "?"},
 		{"renewed session; cut! c0 10-600; acquire c0 2000-2001; acquire c1 2000-2002", excused},
@@ -127,6 +127,83 @@ func TestRandomRunReadsItsHeader(t *testing.T) {
 	} {
 		p, h := randomHistory(c.history)
 		c.change(&p)
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// Rules 3 to 5 give a random run the verdict that they give a probe.
+func TestRandomRunAppliesEveryRule(t *testing.T) {
+	for text, want := range map[string]string{
+		"renewed deadline; acquire c0 0-1; expire c0 1000":                        verdict.LeaseKept,
+		"fixed deadline; acquire c0 0-1; expire c0 1000":                          "",
+		"renewed deadline; acquire c0 0-1; cut! c0 10-900; expire c0 1000":        "",
+		"renewed deadline; acquire c0 0-1; cut! c1 10-900; expire c0 1000":        verdict.LeaseKept,
+		"renewed deadline; acquire c0 0-1; cut! c0 10-20; expire c0 1000":         "", // a warning
+		"renewed deadline strict; acquire c0 0-1; cut! c0 10-20; expire c0 1000":  verdict.LeaseKept,
+		"fixed deadline; acquire c0 0-1500; expire c0 1500":                       verdict.LeaseKept,
+		"fixed; acquire c0 0-1; crash c0 5; acquire c1 2-400":                     verdict.LeaseKept,
+		"fixed; acquire c0 0-4500; cut! c1 4400-4401":                             verdict.Progress,
+		"fixed; acquire c0 0-1; release c0 2-3; acquire c1 400-401 fail Try Held": verdict.NoSpuriousRefusal,
+		"fixed; End=11000; acquire c0 0-1; release c0 2-":                         verdict.CallReturns,
+		"fixed; acquire c0 0-1; release c0 2-3 info":                              verdict.CallReturns,
+		"renewed; acquire c0 0-1; acquire c1 2-3 fail Held":                       verdict.CallReturns,
+	} {
+		p, h := probeHistory(text)
+		if probe := Check(t.Context(), p, h); (probe.Verdict == verdict.Violation) != (want != "") {
+			t.Errorf("%s\n\tthe probe has the verdict %v", text, probe.Verdict)
+		}
+		p, h = randomHistory(text)
+		if got := outcome(Check(t.Context(), p, h)); got != want {
+			t.Errorf("%s\n\tgot %q, want %q", text, got, want)
+		}
+	}
+}
+
+// What only a random run has excuses the symptoms that it can cause.
+func TestRandomRunExcuses(t *testing.T) {
+	const (
+		ms      = time.Millisecond
+		expires = "renewed deadline; acquire c0 0-1; expire c0 1000"
+		refused = "acquire c0 2-3; release c0 4-5; acquire c1 400-401 fail Try Held"
+		// A hand-off takes 10, and then c1 crashes while c2 waits.
+		crashes = "tied; acquire c0 0-1; release c0 10-11; acquire c1 2-20; crash c1 100; "
+	)
+	outage := func(client int) func(*history.Params) {
+		return func(p *history.Params) {
+			p.Outages = []history.Interval{{Client: client, From: 300 * ms, To: 900 * ms}}
+		}
+	}
+	for _, c := range []struct {
+		name, history string
+		change        func(*history.Params)
+		want          string
+	}{
+		{"outage", expires, outage(0), ""},
+		{"another's outage", expires, outage(1), verdict.LeaseKept},
+		{"slow link", expires, func(p *history.Params) { p.RoundTrips = []time.Duration{81 * ms} }, ""},
+		{"fast link", expires, func(p *history.Params) { p.RoundTrips = []time.Duration{80 * ms} }, verdict.LeaseKept},
+		{"stall", expires + "; stall c-1 300-900", nil, ""},
+		{"short stall", expires + "; stall c-1 300-310", nil, verdict.LeaseKept},
+		{"renewal turned off", expires, func(p *history.Params) { p.Promises.RenewalOff = true }, ""},
+		{"faults not recorded", expires, func(p *history.Params) { p.Profile = nil }, ""},
+		{"faults of its own", expires, func(p *history.Params) { p.UnrecordedFaults = true }, ""},
+		{"own ttl", "fixed; acquire c0 0-1; crash c0 5; acquire c1 2-460", func(p *history.Params) { p.TTLs = []time.Duration{500 * ms} }, ""},
+		{"restart", "fixed; acquire c0 0-1; crash c0 5; start! c0 300; acquire c1 2-400", nil, ""},
+		{"short wait limit", "renewed; acquire c0 0-1; acquire c1 2-3 fail Held HasLimit", nil, ""},
+		{"lost race", "fixed; acquire c0 0-3; acquire c1 1-4 fail Try", nil, ""},
+		{"rejected in a race", "fixed; acquire c0 0-3; acquire c1 1-4 fail Try Detail=deadlock", nil, verdict.CallReturns},
+		{"own thread", "fixed; " + refused + "; acquire c1 399-402", nil, ""},
+		{"permit", "fixed; Holders=2; " + refused, nil, ""},
+		{"ends with its connection", crashes + "acquire c2 30-620", nil, ""},
+		{"outlasts its connection", crashes + "acquire c2 30-621", nil, "lease-kept?"},
+		{"waiter cut off", crashes + "acquire c2 30-621; cut! c2 200-600", nil, ""},
+	} {
+		p, h := randomHistory(c.history)
+		if c.change != nil {
+			c.change(&p)
+		}
 		if got := outcome(Check(t.Context(), p, h)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -21,6 +22,8 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	p.RequestTimeout = d.scenario.RequestTimeout.D()
 	p.Strict = d.scenario.Strict
 	p.Profile = d.calls.Profile()
+	// A subject that checks the results of its own calls also makes some of them fail on purpose.
+	p.UnrecordedFaults = d.subject.UsesOracle
 	// If a holder has no deadline, the expiry of its lease can excuse an overlap. But if the lock has
 	// a loss signal, the holder must be told, and the excuse lasts only for a limited time. So look
 	// in the history for a signal that the lock has not declared. Do not look if there are two
@@ -30,6 +33,27 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	}
 	r.noteHits()
 	r.noteLeaseStarts(locks)
+	if !d.simulated() {
+		r.noteSlowReplies(world.External(d.subject))
+	}
+}
+
+// noteSlowReplies adds to r.Params.Outages the times in which a real server was so slow that a request
+// may have timed out. The checker then does not blame the lock for a lease or a call that failed. The
+// argument external says whether the subject is external, and so may send requests that need no reply.
+func (r *Result) noteSlowReplies(external bool) {
+	p := &r.Params
+	for _, q := range r.Requests {
+		to := q.Answered
+		if to == 0 && !external {
+			to = q.Delivered + p.RequestTimeout
+		}
+		slow := q.Delivered > 0 && to-q.Delivered > limits.RequestHeadroom(p.RequestTimeout)
+		// The server may hold back the reply to a watch, or to a waiting acquire, on purpose.
+		if slow && q.Op != "Wait" && !q.Background && !waitsAt(r.History, q) {
+			p.Outages = append(p.Outages, history.Interval{Client: history.AllClients, From: q.Delivered, To: to})
+		}
+	}
 }
 
 // noteHits lists in r.Params.Hits the requests that may have been hit by a fault which hits

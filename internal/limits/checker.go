@@ -119,6 +119,11 @@ func Tied(m history.Profile, ttl time.Duration) bool {
 	return m.Takeover.D() < ttl/2 && m.Lease.D() < ttl/4
 }
 
+// ConnectionTakeover is how long a waiter may need to get the lock of a crashed holder, if the lease
+// ends with the holder's connection. It is the half ttl that [Tied] allows, plus twice the longest
+// hand-off after a release, in case the waiter polls.
+func ConnectionTakeover(ttl, handOff time.Duration) time.Duration { return ttl/2 + 2*handOff }
+
 // MeasuredLeaseKind returns the kind of lease that the profile m suggests. The result is only
 // advice to the user. The checker judges a lock by the kind of lease that the lock declares, and
 // never by the measured kind.

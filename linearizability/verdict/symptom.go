@@ -45,7 +45,7 @@ type Symptom struct {
 	// At is the time at which the symptom showed, counted from the start of the run. It is often,
 	// but not always, the time of an event of Client.
 	At time.Duration `json:"at_ns"`
-	// Size is the duration of the overlap, or 0 if the symptom is not an overlap.
+	// Size is the duration of an overlap or, in a random run, of a wait for a stuck lock. Otherwise it is 0.
 	Size time.Duration `json:"size_ns,omitempty"`
 	// Count is set only for a symptom of mutual exclusion or of the order of tokens. It is the number of
 	// grants in the whole history that violate that property.

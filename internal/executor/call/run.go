@@ -1,6 +1,7 @@
 package call
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type Run struct {
 	// deadlines records whether a lease has told its holder when it will end. Element 0 is for the
 	// clients with an even index, and element 1 for the others, which may run a second subject.
 	deadlines [2]atomic.Bool
+	// started has a key for each client that has had a process. The key is the client's index.
+	started sync.Map
 	// Oracle has the results of the assertions that a simulated subject makes about its own API. It
 	// needs no mutex, because the simulator runs one goroutine at a time.
 	Oracle OracleChecks

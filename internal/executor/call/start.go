@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
@@ -27,6 +28,11 @@ func (r *Run) Start(m world.Machine) (c *Client, err error) {
 	}
 	if node := c.Node(); node != nil && r.subject.UsesOracle {
 		c.env.Observe = oracle{Observer: c, c: c, node: node, w: node.World()}
+	}
+	// Record a restart before the locker is opened, because the new process may at once remove the
+	// record that its predecessor left. A probe records the start itself, after a warm-up.
+	if _, again := r.started.LoadOrStore(c.index, true); again && !r.scenario.Kind.IsProbe() {
+		r.add(history.Event{Client: c.index, Op: history.OpStart, Phase: history.Info})
 	}
 	c.locker, err = m.Open(c.env)
 	return c, err

@@ -190,7 +190,7 @@ var quietOps = []history.Op{
 // hasEvent reports whether an event that is not cited belongs to the excerpt. span is its call or fault, or nil.
 func (x *excerpt) hasEvent(e *history.Event, span *Span) bool {
 	switch at := e.Time(); {
-	case at > x.to, at == x.to && e.Phase == history.Invoke, at == 0 && e.Op == history.OpStart:
+	case at > x.to, at == x.to && e.Phase == history.Invoke, e.Op == history.OpStart && (at == 0 || !x.Params.Kind.IsProbe()):
 		return false
 	case e.Fault != nil:
 		return span != nil && x.hasFault(e)

@@ -19,7 +19,13 @@ import (
 // freeSince reports whether a lock has room for another holder at the given time. If so, the result
 // "since" is the end of the last hold that was over by then, or 0 if there was none.
 func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Duration, ok bool) {
-	holders := 0
+	holders, since := holdersAt(p, lock, at)
+	return since, holders < p.Permits()
+}
+
+// holdersAt returns how many holds of a lock may block other clients at the given time. The result
+// "since" is as for freeSince.
+func holdersAt(p *timeline.Pass, lock string, at time.Duration) (holders int, since time.Duration) {
 	for _, h := range p.HoldsOf(lock) {
 		if h.From >= at {
 			break
@@ -30,7 +36,7 @@ func freeSince(p *timeline.Pass, lock string, at time.Duration) (since time.Dura
 			since = max(since, end)
 		}
 	}
-	return since, holders < p.Permits()
+	return holders, since
 }
 
 // mayBlockUntil returns the time until which h may rightly keep other clients waiting. Normally

@@ -1,7 +1,8 @@
 // Package liveness checks that a lock keeps serving its clients. It has rules 4 and 5 of
-// docs/reference/checker.md, which apply to the probes of every lock, whatever the lock promises:
+// docs/reference/checker.md, which apply to every lock, whatever the lock promises:
 //
-//   - progress.go: a client that asks for a free lock gets it. free.go works out when a lock is free.
+//   - progress.go: a client that asks for a free lock gets it. free.go works out when a lock is free,
+//     demand.go when a client asks for it, and bound.go has the limit that a random run states.
 //   - termination.go: calls return, they fail only for a reason, and requests come to an end.
 //
 // Begin with waiterGranted in progress.go. Each check is a function that takes a [timeline.Pass],

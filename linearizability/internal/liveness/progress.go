@@ -23,117 +23,111 @@ var progressRules = []timeline.Rule{
 	{Property: verdict.HandOff, Check: waiterWakes},
 }
 
-// A demand is a time in which one client keeps asking for one lock. It consists of a single
-// blocking acquire, or of a series of acquires, each of which begins soon after the previous
-// acquire has failed.
-type demand struct {
-	index.Span
-	// first and last are the first and the last acquire of the demand. They may be the same call.
-	first, last *index.Call
-	// lastError is the text of the last error of these acquires, or "". The errors of canceled
-	// acquires are ignored.
-	lastError string
-}
-
-// demands groups the acquires of the history into demands, in the order of their start.
-func demands(p *timeline.Pass) (all []*demand) {
-	type key struct {
-		client int
-		lock   string
-	}
-	latest := map[key]*demand{}
-	// Two acquires belong to one demand only if the gap between them is shorter than the duration
-	// "soon". That is the lock's polling interval plus about a quarter of a ttl (p.Release). Stalls
-	// of the host are subtracted from the gap.
-	soon := p.PollEvery + p.Release
-	for _, k := range p.Calls {
-		if k.Op != history.OpAcquire {
-			continue
-		}
-		// Begin a new demand, unless k is a prompt retry of the client's previous acquire.
-		d := latest[key{k.Client, k.Lock}]
-		retries := d != nil && mayRetry(d.last) && k.From >= d.last.To
-		if !retries || k.From-d.last.To-p.Params.Stalled(d.last.To, k.From) >= soon {
-			d = &demand{Span: k.Span, first: k}
-			all = append(all, d)
-			latest[key{k.Client, k.Lock}] = d
-		}
-
-		// Extend the demand to the end of k.
-		d.last = k
-		d.To = min(k.To, k.Canceled, p.End)
-		switch {
-		case k.Try && !k.Returned():
-			// A try should not wait for the lock, so one that hangs does not extend the demand. The check
-			// callReturns, in termination.go, reports such a try.
-			d.To = k.From
-		case k.Waits() && mayRetry(k) && p.End-k.To < soon:
-			// The history ended before the next retry was due, so the client was still asking.
-			d.To = p.End
-		}
-		if k.Failed() && k.Canceled == index.Never {
-			d.lastError = k.Result.Detail
-		}
-	}
-	// A single try is not a demand, because the client did not keep asking.
-	return slices.DeleteFunc(all, func(d *demand) bool { return d.last.Try && d.From == d.last.From })
-}
-
-// mayRetry reports whether the caller of the acquire k may still want the lock: k has returned
-// without the lock, and the caller did not cancel it.
-func mayRetry(k *index.Call) bool {
-	return k.Returned() && !k.Succeeded() && k.Canceled == index.Never
-}
-
 // waiterGranted checks that a client which keeps asking is granted a lock that nobody holds, once
 // the faults have healed. A wait beyond the liveness timeout (p.LivenessTimeout) is a violation. If
 // the faults were only brief, a wait beyond the much shorter limit p.Unblock is a warning.
+//
+// The header of a random run may state a tighter limit for the time after its last fault; see
+// statedBound.
 func waiterGranted(p *timeline.Pass) {
-	for _, d := range demands(p) {
-		if !checkStuck(p, d) {
+	bound := statedBound(&p.Params)
+	if bound == 0 && !p.Complete {
+		p.Result = verdict.Property{Verdict: verdict.NotApplicable, Detail: "ttl or liveness bound not given"}
+		return
+	}
+	stuck := map[string]bool{}
+	for _, d := range demands(p, bound) {
+		switch lock := d.last.Lock; {
+		case stuck[lock] && !p.IsProbe():
+			// A long run has many demands for a lock that is stuck, and only the first is reported.
+		case checkStuck(p, d, bound):
+			stuck[lock] = true
+		default:
 			checkBlocked(p, d)
 		}
 	}
+	if bound > 0 {
+		permitsUsed(p, bound)
+		p.Result = grantedAfterHealing(p, bound)
+	}
 }
 
-// checkStuck reports a symptom, and returns true, if the demand d waited for a free lock for longer
-// than the liveness timeout.
-func checkStuck(p *timeline.Pass, d *demand) bool {
+// checkStuck reports a symptom, and returns true, if the demand d waited for a free lock for too long.
+// The argument "bound" is the result of statedBound.
+func checkStuck(p *timeline.Pass, d *demand, bound time.Duration) bool {
 	k := d.last
+	if bound > 0 && d.To-d.From <= min(bound, p.LivenessTimeout(limits.NoFault)) {
+		return false // most demands of a long run are too short to exceed any limit
+	}
+	// A stated bound may also be longer than the liveness timeout, for a lock that is known to be slow.
+	timeout := func(scope limits.FaultScope) time.Duration { return max(p.LivenessTimeout(scope), bound) }
 	// A wait counts only from the end of the last fault, and of the last hold of any client. So at
 	// the end of the demand it may look short, although it was too long before that fault or hold.
 	// Therefore also measure it just before each fault, and before other clients' grants.
-	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d)) {
-		free, isFree := freeSince(p, k.Lock, at)
-		if p.Exempts(!isFree, index.ExemptMayBeHeld) {
+	for _, at := range slices.Concat(p.TimesToCheck(d.Span), passedAt(p, d, bound)) {
+		holders, free := holdersAt(p, k.Lock, at)
+		if p.Exempts(holders >= p.Permits(), index.ExemptMayBeHeld) {
 			continue
 		}
-		if late, ok := p.Overdue(k.Client, index.Span{From: max(d.From, free), To: at}, p.LivenessTimeout); ok {
-			s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
-			// A lock whose leases never expire cannot recover from a lease that a fault left behind.
-			if p.Contract.Lease == history.Permanent && p.LeftBehind(k.Lock, late.To) {
-				s.Grade = verdict.GradeLimitation
-				s.Lacks = "an expiry"
-			}
-			p.Report(s, []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)},
-				"was not granted the lock within %s, though nobody held it%s", late.Text(), index.DetailSuffix(d.lastError))
+		wait := index.Span{From: max(d.From, free), To: at}
+		// While a semaphore has holders, permitsUsed applies the stated bound, with further allowances.
+		late, tooLong := beyondBound(p, wait, bound)
+		tooLong = tooLong && holders == 0
+		note := index.DetailSuffix(d.lastError)
+		if tooLong {
+			note = ", limit " + index.Text(bound) + errorNote(p.Index.ByName[k.Lock])
+		} else if p.Complete {
+			late, tooLong = p.Overdue(k.Client, wait, timeout)
+		}
+		if tooLong {
+			p.Report(stuckDuring(p, k, late), []int{d.first.Began, k.Began, p.LastGrant(k.Lock, late.To)},
+				"was not granted the lock within %s, though nobody held it%s", late.Text(), note)
 			return true
 		}
 	}
 	return false
 }
 
+// stuckDuring returns the symptom for the acquire k, whose client waited for too long during "late".
+func stuckDuring(p *timeline.Pass, k *index.Call, late index.Span) verdict.Symptom {
+	s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody holds it: stuck", Lock: k.Lock, Client: k.Client, At: late.To}
+	if !p.IsProbe() {
+		// The report of a random run shows only an excerpt, and needs to know the whole wait for that.
+		s.At = late.From
+		s.Size = late.To - late.From
+	}
+	// A lock whose leases never expire cannot recover from a lease that a fault left behind.
+	if p.Contract.Lease == history.Permanent && p.LeftBehind(k.Lock, late.To) {
+		s.Grade = verdict.GradeLimitation
+		s.Lacks = "an expiry"
+	}
+	return s
+}
+
 // passedAt returns the times at which other acquires overtook the demand d. Each time is the start
 // of a successful acquire. An acquire counts only if d had by then lasted for longer than the
-// liveness timeout.
+// liveness timeout. A stated bound is more exact, so with one, the times are those of the grants.
 //
 // The wait of d must be measured at those times. For example, c0 waits far too long for a free
 // lock. Then c1 acquires and releases the lock, and c0 is granted it at once. At the end of c0's
 // wait, the lock has been free only since the release by c1, so the wait looks short.
-func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
+func passedAt(p *timeline.Pass, d *demand, bound time.Duration) (times []time.Duration) {
+	limit := p.LivenessTimeout(limits.NoFault)
+	if bound > 0 {
+		limit = min(limit, bound)
+	}
+	previous := d.From // the start of d, or of the previous hold if that is later
 	for _, h := range p.HoldsOf(d.last.Lock) {
-		if at := h.Acquire.From; d.From+p.LivenessTimeout(limits.NoFault) < at && at < d.To {
+		at := h.Acquire.From
+		if bound > 0 {
+			at = h.From
+		}
+		// A lock with one permit cannot have been free for longer than since the previous grant.
+		if previous+limit < at && at < d.To {
 			times = append(times, at)
+		}
+		if p.Permits() == 1 && bound > 0 {
+			previous = max(previous, h.From)
 		}
 	}
 	return times
@@ -143,6 +137,9 @@ func passedAt(p *timeline.Pass, d *demand) (times []time.Duration) {
 // faults, although nobody held the lock. The likely cause is a lease that the lock could have
 // removed from the store, but left to expire.
 func checkBlocked(p *timeline.Pass, d *demand) {
+	if !p.IsProbe() {
+		return // without a measured hand-off, a slow waiter looks the same as such a lease
+	}
 	released, since := releasedSince(p, d.last.Lock, d.To)
 	if from := max(d.From, since); released == despiteBriefFaults && p.Exceeds(from, d.To, p.Unblock) {
 		s := verdict.Symptom{
@@ -220,12 +217,19 @@ func shouldWork(p *timeline.Pass, at time.Duration) (client int) {
 // releaseFrees checks that a release frees the lock: a try that begins more than p.Release after a
 // release must not be refused. The try is not judged if another client has asked for the lock
 // since, or if a fault or a failed call may have left a lease in the store.
+//
+// This rule is about the release, which has to take effect soon even if its result proves nothing. The
+// promise GrantsFree, which is reported under the same property, is about the acquire: it must not
+// refuse a lock that is proven to be free, however the lock became so.
 func releaseFrees(p *timeline.Pass) {
+	if !p.Complete {
+		return
+	}
 	for _, k := range p.Calls {
 		if k.Try && k.Succeeded() {
 			p.Tally.Count(index.NotExempt)
 		}
-		if !k.Try || !k.Refused() {
+		if !k.Try || !k.Refused() || !p.IsProbe() && !quietBefore(p, k) {
 			continue
 		}
 		released, since := releasedSince(p, k.Lock, k.From)
@@ -243,12 +247,31 @@ func releaseFrees(p *timeline.Pass) {
 	}
 }
 
-// The function "contested" reports whether the given try had a competitor: another client that was
+// quietBefore reports whether the given try of a random run follows a release so plainly that
+// releasedSince can judge it. releasedSince assumes that an old lease has expired by itself. But in
+// some locks a lease ends only once a waiter has watched it for a ttl, and a long run leaves many
+// leases behind. So the last grant must have proved that there was no other lease, by being exclusive
+// and taking the only permit. Nor may anything have hit a client since, because it may have a ticket.
+func quietBefore(p *timeline.Pass, try *index.Call) bool {
+	l := p.Index.ByName[try.Lock]
+	n := l.GrantsBefore(try.To + 1)
+	if n == 0 || p.Permits() > 1 {
+		return false
+	}
+	last := l.Grants[n-1]
+	released := last.Release.Succeeded() && last.Release.To < try.From-p.Release
+	from := last.Acquire.From - p.Expiry - p.Promises.DeadWaiters
+	return released && last.Mode == history.Exclusive && !p.FaultDuring(from, try.To) && !p.Hindered(history.AllClients, from, try.To)
+}
+
+// The function "contested" reports whether the given try had a competitor: another acquire that was
 // asking for the lock at some time in [from, try.To]. A competing try does not count if it had been
 // refused before the given try began, because it then has neither the lock nor a place in a queue.
 func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 	return slices.ContainsFunc(p.Calls, func(k *index.Call) bool {
-		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && k.Client != try.Client
+		// In a random run, several threads of one client may compete with each other.
+		other := k.Client != try.Client || k != try && !p.IsProbe()
+		ofRival := k.Op == history.OpAcquire && k.Lock == try.Lock && other
 		over := k.Try && k.Refused() && k.To <= try.From
 		return ofRival && !over && k.Overlaps(from, try.To)
 	})
@@ -258,7 +281,13 @@ func contested(p *timeline.Pass, try *index.Call, from time.Duration) bool {
 // releases the lock, and c1 goes on waiting. That alone does not show that c1 missed the release,
 // because the release may have reported success without freeing the lock. But if a try by c2
 // succeeds while c1 still waits, the lock was free. So the check starts from the successful tries.
+//
+// The limit follows from the measured hand-off. No multiple of the ttl can replace that, because a
+// waiter may poll at any interval. A lock can state a limit of its own with the promise HandOff.
 func waiterWakes(p *timeline.Pass) {
+	if !p.IsProbe() {
+		return
+	}
 	for _, try := range p.Calls {
 		if !try.Try || !try.Succeeded() {
 			continue

@@ -25,6 +25,9 @@ var terminationRules = []timeline.Rule{
 // that time counts from when they have healed. A reentry must also not wait for the end of its
 // caller's lease.
 func callReturns(p *timeline.Pass) {
+	if !p.Complete {
+		return
+	}
 	for _, k := range p.Calls {
 		open := index.Span{From: k.From, To: min(k.To, p.End)}
 		if k.Waits() {
@@ -33,6 +36,10 @@ func callReturns(p *timeline.Pass) {
 			open.From = k.Canceled
 		}
 		if open.From == index.Never {
+			continue
+		}
+		if k.Op != history.OpReenter && open.To-open.From < p.CallLimit(limits.NoFault) {
+			p.Tally.Count(index.NotExempt) // no fault makes the limit shorter
 			continue
 		}
 		s := verdict.Symptom{Kind: verdict.CallHangs, Lock: k.Lock, Client: k.Client}
@@ -84,13 +91,17 @@ func waitsForOwnLease(p *timeline.Pass, k *index.Call) (end time.Duration, ok bo
 // end of the caller's lease explains the error. It also checks that a blocking acquire does not give
 // up at once when the lock is held.
 func callSucceeds(p *timeline.Pass) {
+	if !p.Complete {
+		return
+	}
 	for _, k := range p.Calls {
-		if !k.Returned() || k.Canceled != index.Never || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
+		givenUp := k.Canceled != index.Never || k.GiveUpEvent >= 0
+		if !k.Returned() || givenUp || p.Exempts(disturbed(p, k), index.ExemptDisturbed) {
 			continue
 		}
 		s := verdict.Symptom{Lock: k.Lock, Client: k.Client, At: k.To}
 		switch {
-		case k.Waits() && k.Refused() && k.To-k.From < limits.ShortestWait(p.PollEvery):
+		case k.Waits() && k.Refused() && k.To-k.From < limits.ShortestWait(p.PollEvery) && !mayBeHurried(p, k):
 			// A blocking acquire may give up and report that the lock is held, but it must wait
 			// first.
 			s.Kind = verdict.NoWait
@@ -100,6 +111,7 @@ func callSucceeds(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 		case p.Exempts(onEndedLease(p, k), index.ExemptMayHaveExpired):
 		case p.Exempts(stallExplainsError(p, k), index.ExemptStalled):
+		case p.Exempts(loadExplainsError(p, k), index.ExemptDisturbed):
 		default:
 			s.Kind = verdict.CallFails
 			s.Note = k.Name() + " fails"
@@ -107,6 +119,22 @@ func callSucceeds(p *timeline.Pass) {
 				"got an error from its %s, which no fault explains%s", k.Name(), index.DetailSuffix(k.Result.Detail))
 		}
 	}
+}
+
+// mayBeHurried reports whether the blocking acquire k may have had a very short wait limit. A random
+// run draws its limits, and does not record their lengths.
+func mayBeHurried(p *timeline.Pass, k *index.Call) bool {
+	return !p.IsProbe() && p.Index.Events[k.Began].HasLimit
+}
+
+// loadExplainsError reports whether the many clients of a random run may have caused the error of the
+// call k. They may keep the server so busy that a request times out. And a try, which must not wait,
+// may give up after it has lost several races. Neither makes the server reject a request.
+func loadExplainsError(p *timeline.Pass, k *index.Call) bool {
+	if p.IsProbe() || k.Result.Refused || timeline.ReadError(k.Result.Detail) == timeline.ServerError {
+		return false
+	}
+	return k.To-k.From > limits.RequestHeadroom(p.RequestTimeout) || k.Try && contested(p, k, k.From)
 }
 
 // disturbed reports whether a fault may explain an error of the call k. Even a fault that ended long
@@ -119,7 +147,7 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 		// grant, so ignore the faults that were over before the grant's acquire began.
 		since = g.Acquire.From
 	}
-	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.WithRecovery(f).Overlaps(since, k.To) })
+	return p.FaultDuring(since, k.To) || p.Hindered(k.Client, since, k.To)
 }
 
 // stallExplainsError reports whether a stall may have caused the error of the call k, by making a
@@ -155,10 +183,8 @@ func mayHaveTimedOut(p *timeline.Pass, k *index.Call) bool {
 // onEndedLease reports whether k is a call on a lease that may have ended. An error is then the
 // right answer. Whether the lease should have ended is for package safety to check.
 func onEndedLease(p *timeline.Pass, k *index.Call) bool {
-	return slices.ContainsFunc(p.HoldsOf(k.Lock), func(h *index.Hold) bool {
-		if h.Grant.ID != k.Grant {
-			return false
-		}
+	g := p.Index.ByGrant[k.Grant]
+	return g != nil && slices.ContainsFunc(g.Holds, func(h *index.Hold) bool {
 		// The lease has ended if the lock reported it lost. It has also ended if, before k began,
 		// the client knew that its hold was over, or another client took the lock over.
 		_, lost := p.LostAt(h)

@@ -14,10 +14,9 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// lossNotice checks that a holder is notified within NoticeSlack of the loss of its lease. The loss
-// happens when the lease expires by the holder's own clock. If the history has no such expiry, the
-// loss happens when another client takes the lock over. Time in which the holder is paused does not
-// count:
+// lossNotice checks that a holder is notified within NoticeSlack of the loss of its lease, when the
+// lease expires by the holder's own clock. A loss by a takeover is a matter for rule 2, in package
+// safety, whose limit this promise tightens. Time in which the holder is paused does not count:
 //
 //	loss        notice due
 //	  |-NoticeSlack-|                       the holder is running
@@ -32,29 +31,20 @@ func (x *checker) lossNotice(p *history.Params) verdict.Property {
 		return notApplicable("notice_slack not given")
 	}
 	for _, g := range x.Grants {
-		x.checkNotice(g.Holds[0], g, p.NoticeSlack)
+		x.checkNotice(g, p.NoticeSlack)
+	}
+	if *x.tally == (index.Tally{}) {
+		return notApplicable("nothing happened that could have violated it")
 	}
 	return x.result(worst, "losses reported in time: %d", x.tally[index.NotExempt]+x.tally[index.ExemptStalled])
 }
 
-// checkNotice checks that the holder of g was notified in time, if it lost its lease. The argument
-// slack is the time limit. h is the first hold of g.
-func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration) {
+// checkNotice checks that the holder of g was notified in time, if its lease expired. The argument
+// slack is the time limit.
+func (x *checker) checkNotice(g *index.Grant, slack time.Duration) {
 	loss := g.Expire
-	gaveUp := g.GivenUp()
-	var taker *index.Grant // the grant that took the lock over, if that was the loss
-	if next := x.pass.Takeover(h, h.From, gaveUp); next != nil && g.Expire == index.Never {
-		loss = next.From
-		taker = next.Grant
-	}
-	if gaveUp <= loss {
-		// The lease was never lost, or the holder had released it or crashed by then.
-		return
-	}
-	if taker != nil && g.Tampered <= loss {
-		// Tampering may have allowed the takeover. The holder cannot know of that until it next
-		// renews its lease.
-		x.tally.Count(index.ExemptTampered)
+	if g.GivenUp() <= loss {
+		// The lease never expired, or the holder had released it or crashed by then.
 		return
 	}
 	// Find when the holder was notified, or else when it stopped needing a notice.
@@ -75,10 +65,6 @@ func (x *checker) checkNotice(h *index.Hold, g *index.Grant, slack time.Duration
 	told := "was never told of its loss"
 	lock := g.Lock.Name
 	events := []int{g.Acquire.Ended, g.LastHold().Ended}
-	if taker != nil {
-		events = append(events, taker.Acquire.Ended)
-		why = fmt.Sprintf("c%d acquired the lock at %s (grant %d)", taker.Client, index.Text(loss), taker.ID)
-	}
 	if g.Lost != index.Never {
 		told = fmt.Sprintf("was told of its loss at %s, %s late", index.Text(g.Lost), index.Text(g.Lost-due))
 	}

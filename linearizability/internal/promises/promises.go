@@ -91,9 +91,9 @@ func ofOneHolder(p *history.Promises) map[string]bool {
 // evidence. The caller fills in the Name and Class of the result. If every violation has an
 // excuse, the result is one of them, with Lacks set.
 //
-// The argument "property" must be a name in [Properties] other than mutual exclusion and the order
-// of tokens, which package safety checks. Each call needs a new pass, because the cases are counted
-// in pass.Tally.
+// The argument "property" must be a name in [Properties] other than mutual exclusion, the order of
+// tokens and progress, which the packages safety and liveness check. Each call needs a new pass, because
+// the cases are counted in pass.Tally.
 func Check(pass *timeline.Pass, property string) verdict.Property {
 	p := &pass.Params
 	if promised, ok := ofOneHolder(&p.Promises)[property]; ok && pass.Permits() > 1 {

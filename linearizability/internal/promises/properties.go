@@ -11,8 +11,8 @@ type Definition struct {
 	Name string
 	// Class says whether the property is about safety, liveness, or what a lock tells its clients.
 	Class verdict.Class
-	// check checks the property. It is nil for mutual exclusion and the order of tokens, which package
-	// safety checks.
+	// check checks the property. It is nil for mutual exclusion, the order of tokens and progress, which
+	// only the packages safety and liveness check.
 	check func(*checker, *history.Params) verdict.Property
 	// Promise names the promises that enable the property, in Markdown. It is empty if the property
 	// applies to every lock.
@@ -52,7 +52,7 @@ var Properties = []Definition{
 		"Refused acquires and inspects report the holder correctly."},
 	{verdict.RenewalOff, verdict.Notice, (*checker).renewalOff, "`renewal_off`",
 		"A lease acquired without automatic renewal is not renewed by the lock."},
-	{verdict.Progress, verdict.Liveness, (*checker).progress, "",
+	{verdict.Progress, verdict.Liveness, nil, "",
 		"Once the faults have healed, a requested lock or permit is granted in time. " +
 			"With `dead_waiters`, the time of a client that retries counts from the last crash of a waiter."},
 	{verdict.CallReturns, verdict.Liveness, (*checker).callReturns, "`call_limit`",

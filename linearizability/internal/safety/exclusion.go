@@ -25,9 +25,9 @@ import (
 )
 
 var exclusionRules = []timeline.Rule{
-	{Property: verdict.MutualExclusion, Check: MutualExclusion, AnyRun: true},
-	{Property: verdict.TokenOrder, Check: tokensRise, AnyRun: true},
-	{Property: verdict.ValidAnswers, Check: noStaleRenewal, AnyRun: true},
+	{Property: verdict.MutualExclusion, Check: MutualExclusion},
+	{Property: verdict.TokenOrder, Check: tokensRise},
+	{Property: verdict.ValidAnswers, Check: noStaleRenewal},
 	{Property: verdict.MutualExclusion, Check: noOverwrite},
 	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
 }

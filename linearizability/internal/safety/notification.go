@@ -16,23 +16,28 @@ import (
 )
 
 var notificationRules = []timeline.Rule{
-	{Property: verdict.LossNotice, Check: lossSignaled, AnyRun: true},
+	{Property: verdict.LossNotice, Check: lossSignaled},
 	{Property: verdict.MutualExclusion, Check: workEndsWithLease},
-	{Property: verdict.LeaseKept, Check: noLossAfterRelease, AnyRun: true},
+	{Property: verdict.LeaseKept, Check: noLossAfterRelease},
 }
 
 // lossSignaled checks that a holder gets the loss signal in time, if the lock has such a signal.
 // The history does not show when a lease ends at the server, so the proof of a loss is that another
 // client, the rival, was granted the lock.
 func lossSignaled(p *timeline.Pass) {
-	if !p.Profile.LossSignal || p.HasReplicas() {
+	promised := p.Promises.LossNotice && p.NoticeSlack > 0
+	if !p.Profile.LossSignal && !promised || p.HasReplicas() {
 		return
 	}
 	for _, h := range p.AllHolds() {
-		if p.Promises.RenewalOff && !h.Grant.AutoRenew {
-			continue // the holder has asked for a lease that runs out, and needs no signal to know that
-		}
 		silent := silentUntil(p, h)
+		if promised {
+			checkPromisedNotice(p, h, silent)
+		}
+		// A holder that has asked for a lease that runs out needs no signal to know that.
+		if !p.Profile.LossSignal || unrenewed(p, h) {
+			continue
+		}
 		for _, rival := range h.Later() {
 			if rival.From >= silent {
 				break
@@ -144,9 +149,44 @@ func checkSilence(p *timeline.Pass, h, rival *index.Hold, to time.Duration) {
 	}
 }
 
+// checkPromisedNotice checks the tighter limit of a lock that promises LossNotice. The holder of h,
+// which had no loss signal until the time "silent", must get one within p.NoticeSlack of a takeover.
+// For a lease that expires by its holder's clock, package promises counts from that expiry instead.
+func checkPromisedNotice(p *timeline.Pass, h *index.Hold, silent time.Duration) {
+	g := h.Grant
+	rival := p.Takeover(h, h.From, g.GivenUp())
+	// If tampering allowed the takeover, the holder cannot know of that until it next renews its lease.
+	if rival == nil || g.Expire != index.Never || p.Exempts(g.Tampered <= rival.From, index.ExemptTampered) {
+		return
+	}
+	// Use the pauses of the header, which allow for timers that are late after a suspend.
+	var pauses []index.Span
+	for _, i := range p.Paused {
+		if i.Client == h.Client {
+			pauses = append(pauses, index.Span{From: i.From, To: i.To})
+		}
+	}
+	switch waited := silent - rival.From; {
+	case p.Exempts(waited <= p.NoticeSlack && silent != g.Lost, index.ExemptCutShort):
+	case waited <= p.NoticeSlack:
+		p.Tally.Count(index.NotExempt)
+	case p.Exempts(p.Running(rival.From, silent, pauses...) <= p.NoticeSlack+p.Index.TimerSlack, index.ExemptStalled):
+	default:
+		p.Tally.Count(index.NotExempt)
+		due := p.Index.Deadline(h.Client, rival.From, p.NoticeSlack)
+		s := verdict.Symptom{Kind: verdict.LossNotice, Note: "violates " + verdict.LossNotice, Lock: h.Lock, Client: h.Client, At: due}
+		p.Report(s, []int{h.Began, h.Ended, rival.Began},
+			"had no loss signal %s after c%d acquired the lock at %s (grant %d): notice was due by %s",
+			index.Text(waited), rival.Client, index.Text(rival.From), rival.Grant.ID, index.Text(due))
+	}
+}
+
 // workEndsWithLease checks that no replica works after its lease has ended. Such work is wrong
 // even if no other replica happens to work at the same time.
 func workEndsWithLease(p *timeline.Pass) {
+	if !p.HasReplicas() {
+		return
+	}
 	for _, h := range p.AllHolds() {
 		// A hold may span several leases. For example, c0 resumes after a pause and finishes a unit of
 		// work. It then finds the lock free, takes a new lease, and works on. So judge each lease by

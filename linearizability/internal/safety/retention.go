@@ -21,17 +21,22 @@ var retentionRules = []timeline.Rule{
 	{Property: verdict.LeaseKept, Check: leaseRetained},
 	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
 	{Property: verdict.LeaseKept, Check: leaderLeaseAsDeclared},
-	{Property: verdict.LeaseKept, Check: leaseIsPermanent, AnyRun: true},
+	{Property: verdict.LeaseKept, Check: leaseIsPermanent},
+	{Property: verdict.LeaseKept, Check: leaseEndsWithConnection},
 	{Property: verdict.Recovery, Check: grantReplicated},
 }
 
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
 func leaseRetained(p *timeline.Pass) {
+	if !p.Complete {
+		return
+	}
 	for _, h := range p.AllHolds() {
 		if h.Grant.ID == 0 { // h is not a real grant, but a time in which a replica worked
 			continue
 		}
 		switch at, lost := p.LostAt(h); {
+		case lost && p.Exempts(unrenewed(p, h), index.ExemptMayHaveExpired):
 		case h.EndOp == history.OpExpire && h.Known == h.Acquire.To:
 			// The client knew that its lease had expired as soon as the acquire returned.
 			checkExpiredGrant(p, h)
@@ -41,6 +46,18 @@ func leaseRetained(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 		}
 	}
+}
+
+// unrenewed reports whether the holder of h has asked for a lease that the lock does not renew.
+func unrenewed(p *timeline.Pass, h *index.Hold) bool {
+	return p.Promises.RenewalOff && !h.Grant.AutoRenew
+}
+
+// hindered reports whether the conditions of a random run may have cost the holder of h its lease by
+// the given time; see timeline.Timeline.Hindered. They count from before the acquire, because the lease
+// may end with an older session, but only for as long as a takeover can be blamed on a fault.
+func hindered(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
+	return p.Hindered(h.Client, max(h.Acquire.From-p.Expiry, at-limits.TakeoverWindow(p.Expiry)), at)
 }
 
 // checkExpiredGrant reports that the lease of h had expired when it was granted, unless a fault or
@@ -56,7 +73,7 @@ func checkExpiredGrant(p *timeline.Pass, h *index.Hold) {
 	// The acquire may also have waited at the server behind another client that had a fault.
 	blocked := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return p.Blocked(h, f) })
 	heldUp := blocked || len(faultsOf(p, h, h.From)) > 0 || p.Stalled(asked, h.From, limits.LongStall(p.Lease))
-	if p.Exempts(heldUp, index.ExemptDisturbed) {
+	if p.Exempts(heldUp || hindered(p, h, h.From), index.ExemptDisturbed) {
 		return
 	}
 	s := verdict.Symptom{Kind: verdict.ExpiredGrant, Note: "already expired", Lock: h.Lock, Client: h.Client, At: h.From}
@@ -95,7 +112,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	s.Timing = at-h.Acquire.From > limits.RequestHeadroom(p.RequestTimeout)
 	switch {
 	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
-	case p.Exempts(slices.ContainsFunc(faults, explains), index.ExemptDisturbed):
+	case p.Exempts(slices.ContainsFunc(faults, explains) || hindered(p, h, at), index.ExemptDisturbed):
 	case p.Exempts(p.Stalled(max(at-p.Period, p.ExposedFrom(h)), at, limits.LongStall(p.TTL)), index.ExemptStalled):
 	case len(faults) > 0:
 		s.Kind = verdict.LeaseDropped
@@ -122,18 +139,20 @@ func faultsOf(p *timeline.Pass, h *index.Hold, until time.Duration) []timeline.F
 // at holders that crashed, because they neither renew nor release, so the next grant shows when
 // their lease ended.
 func leaseAsDeclared(p *timeline.Pass) {
-	// Find how long the lease must last at least. The result is 0 if the declared kind of lease is
-	// neither fixed nor renewed.
-	least := map[history.LeaseKind]time.Duration{
-		history.Fixed:   limits.ShortestFixedLease(p.TTL),
-		history.Renewed: limits.ShortestRenewedLease(p.TTL),
+	shortest := map[history.LeaseKind]func(ttl time.Duration) time.Duration{
+		history.Fixed:   limits.ShortestFixedLease,
+		history.Renewed: limits.ShortestRenewedLease,
 	}[p.Contract.Lease]
+	if shortest == nil || !p.Complete {
+		return
+	}
 	for _, h := range p.AllHolds() {
-		if h.EndOp != history.OpCrash || least == 0 {
+		if h.EndOp != history.OpCrash {
 			continue
 		}
+		ttl := p.TTLOf(h.Client)
 		start := p.LeaseStart(h)
-		next := p.Takeover(h, h.To, start+least)
+		next := p.Takeover(h, h.To, start+shortest(ttl))
 		if next == nil {
 			p.Tally.Count(index.NotExempt)
 			continue
@@ -143,15 +162,19 @@ func leaseAsDeclared(p *timeline.Pass) {
 		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 			return f.Effect != fault.Crash && f.From <= next.From
 		})
+		// A probe keeps the crashed holder down, whereas a random run starts it again.
+		if p.Exempts(!p.IsProbe() && freedByClient(p, h, next.From), index.ExemptOwnLease) {
+			continue
+		}
 		stalled := p.Stalled(max(start-p.TTL, p.ExposedFrom(h)), h.To, limits.LongStall(p.TTL))
-		if !p.Exempts(disturbed || stalled, index.ExemptDisturbed) {
+		if !p.Exempts(disturbed || stalled || hindered(p, h, h.To), index.ExemptDisturbed) {
 			s := verdict.Symptom{
 				Kind: verdict.ShortLease, Note: "within the declared lease",
 				Lock: h.Lock, Client: next.Client, At: next.From,
 			}
 			p.Report(s, []int{h.Began, h.Ended, next.Began},
 				"was granted the lock %s after c%d, which had crashed, though the declared lease lasts %s",
-				index.Text(next.From-h.Acquire.To), h.Client, index.Text(p.TTL))
+				index.Text(next.From-h.Acquire.To), h.Client, index.Text(ttl))
 		}
 	}
 }
@@ -210,11 +233,8 @@ func leaseIsPermanent(p *timeline.Pass) {
 			p.Tally.Count(index.NotExempt)
 			continue
 		}
-		// The lease may have ended without an expiry. The server may have lost it, or another thread of
-		// the holder may have released it. Or the holder's new process may have removed its own record,
-		// when it started or when it asked for the lock.
-		freedByClient := restarted(p, h, next.From) || p.SharedWithThread(h) || h.Grant.MayEndEarly
-		if p.Exempts(p.ServerFault(h) <= next.From, index.ExemptTampered) || p.Exempts(freedByClient, index.ExemptOwnLease) {
+		// The lease may have ended without an expiry, because the server lost it or the client freed it.
+		if p.Exempts(p.ServerFault(h) <= next.From, index.ExemptTampered) || p.Exempts(freedByClient(p, h, next.From), index.ExemptOwnLease) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
@@ -226,6 +246,61 @@ func leaseIsPermanent(p *timeline.Pass) {
 			"was granted the lock %s after c%d, which had crashed, though the lease is declared permanent",
 			index.Text(next.From-h.Acquire.To), h.Client)
 	}
+}
+
+// freedByClient reports whether the client of h, which has crashed, may itself have freed the lock by
+// the given time. Another of its threads may have released the lease. Or its new process may have
+// removed its own record, when it started or when it asked for the lock.
+func freedByClient(p *timeline.Pass, h *index.Hold, at time.Duration) bool {
+	return restarted(p, h, at) || p.SharedWithThread(h) || h.Grant.MayEndEarly
+}
+
+// leaseEndsWithConnection checks a lease that is declared to end with its holder's connection. A crash
+// closes that connection, so a waiter should get the lock about as soon as after a release. If it does
+// not, the lease seems to expire instead. The symptom is undecided, because it shows only that the
+// declaration is wrong, and so may have excused too much.
+//
+// The limit needs the time of a hand-off, which the rule takes from the history itself. A probe is too
+// short for that, but its subject's takeover was measured and compared with the declaration beforehand.
+func leaseEndsWithConnection(p *timeline.Pass) {
+	if p.Contract.Lease != history.Connection || p.IsProbe() || !p.Complete || p.Permits() > 1 {
+		return
+	}
+	handOff := time.Duration(0)
+	var crashed []*index.Hold
+	for _, h := range p.AllHolds() {
+		switch wait, ok := waitAfter(p, h); {
+		case ok && h.EndOp == history.OpCrash:
+			crashed = append(crashed, h)
+		case ok && h.Grant.Release.Succeeded():
+			handOff = max(handOff, wait)
+		}
+	}
+	for _, h := range crashed {
+		next := h.Later()[0]
+		if handOff > 0 && p.Exceeds(h.To, next.From, limits.ConnectionTakeover(p.TTL, handOff)) {
+			s := verdict.Symptom{Kind: verdict.Blocked, Undecided: true, Lock: h.Lock, Client: next.Client, At: next.From}
+			p.Report(s, []int{h.Began, h.Ended, next.Began},
+				"waited for %s after c%d had crashed, though the lease is declared to end with its connection; "+
+					`if it expires, declare it "fixed" or "renewed"`, index.Text(next.From-h.To), h.Client)
+		}
+	}
+}
+
+// waitAfter returns the time from the end of the exclusive hold h until the next hold. The second
+// result is false unless the next holder was already waiting, and nothing can have held it up. Any
+// fault counts, except for the crash that ended h, because it may have hit a client ahead in the queue.
+func waitAfter(p *timeline.Pass, h *index.Hold) (time.Duration, bool) {
+	if len(h.Later()) == 0 || h.Mode == history.Shared {
+		return 0, false
+	}
+	next := h.Later()[0]
+	if next.Acquire.From > h.To || next.From < h.To || p.Hindered(history.AllClients, h.To, next.From) {
+		return 0, false
+	}
+	return next.From - h.To, !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Began != h.Ended && p.WithRecovery(f).Overlaps(h.To, next.From)
+	})
 }
 
 // restarted reports whether the client of h had a new process before the given time. h must have

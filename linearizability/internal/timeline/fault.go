@@ -58,8 +58,8 @@ func (t *Timeline) readFault(event int, e *history.Event) {
 		t.serverStalls[len(t.serverStalls)-1].To = e.Time()
 	case e.Op == history.OpCrash, e.Op == history.OpStart, e.Op == history.OpAcquire && begins && !t.IsProbe():
 		// These events have no Fault field set, so make up a fault for them. A crash begins with the
-		// client's OpCrash, and ends with its next OpStart. A random run records no OpStart, so there
-		// the client's next acquire shows that it has restarted.
+		// client's OpCrash, and ends with its next OpStart. A user's own recording may have no OpStart,
+		// so outside probes the client's next acquire also shows that it has restarted.
 		injected = &fault.Fault{Effect: fault.Crash, Target: e.Client}
 		begins = e.Op == history.OpCrash
 	case injected != nil && injected.Effect == fault.Crash:
@@ -159,7 +159,8 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) t
 		scope, healed := p.FaultScope(client, at)
 		// The wait counts only from when the faults so far had healed.
 		late = index.Span{From: max(s.From, healed), To: at}
-		if !p.Exempts(healed > at, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
+		disturbed := healed > at || p.Hindered(client, late.From, at)
+		if !p.Exempts(disturbed, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
 			return late, true
 		}
 	}
@@ -179,6 +180,19 @@ func (t *Timeline) WithRecovery(f Fault) index.Span {
 		f.To += t.Expiry
 	}
 	return f.Span
+}
+
+// FaultDuring reports whether a fault of any client or of the server, or the recovery from it,
+// overlaps [from, to].
+func (t *Timeline) FaultDuring(from, to time.Duration) bool {
+	longestRecovery := max(limits.StartupTime, t.Expiry)
+	for i := range t.Faults {
+		// The first test only saves time, because a random run has many faults and many calls.
+		if f := &t.Faults[i]; f.Overlaps(from-longestRecovery, to) && t.WithRecovery(*f).Overlaps(from, to) {
+			return true
+		}
+	}
+	return false
 }
 
 // Pauses returns the times in which a fault kept the client from running.

@@ -6,8 +6,9 @@
 // A [Timeline] has the facts of one history. A [Pass] adds the assumptions under which a [Rule] is
 // applied to those facts, and collects the symptoms that the rule reports. Begin with these three
 // types. Then fault.go describes the faults, expiry.go derives when they may have ended a lease,
-// stall.go says what a stall can explain, overlap.go passes the holds to the linearizability checker
-// Porcupine, and cite.go selects the events that a report shows.
+// stall.go says what a stall can explain, hindrance.go what else may slow a random run down,
+// overlap.go passes the holds to the linearizability checker Porcupine, and cite.go selects the events
+// that a report shows.
 //
 // A probe is a short script of calls with up to two faults, and a random run is a long run with
 // random calls and faults. The subject of a probe may be an application: an unmodified executable,
@@ -63,8 +64,16 @@ type Timeline struct {
 	// a replica is not, because the history records it as an exit (OpExit).
 	Faults []Fault
 
+	// Complete means that the history has a ttl, from which the time limits follow, and an event for
+	// every fault. The sign of the latter is a profile, which shows that Lockproof recorded the history.
+	// A user's own recording may have had faults that nobody noticed. So unless the history is complete,
+	// a rule must not blame the lock for anything that a bad network can cause.
+	Complete bool
+
 	// sessionGuessed means that Profile.Session is set only because nothing rules a session out.
 	sessionGuessed bool
+	// hindrances are the intervals for which Hindered is true.
+	hindrances []history.Interval
 	// requests has, for each client, the events that record its requests to the server. It is empty
 	// for a random run, which does not record them.
 	requests map[int][]*history.Event
@@ -82,7 +91,7 @@ type Timeline struct {
 // New returns the timeline of an indexed history. The timeline's End is always set, and its Profile
 // is never nil. A random run gets a profile that is derived from its header and its events.
 func New(x *index.Index, p history.Params) *Timeline {
-	t := &Timeline{Params: p, Index: x}
+	t := &Timeline{Params: p, Index: x, Complete: p.Profile != nil && p.TTL > 0 && !p.UnrecordedFaults}
 	t.End = x.End
 	t.RequestTimeout = cmp.Or(p.RequestTimeout, limits.DefaultRequestTimeout(p.TTL))
 	if !t.IsProbe() {
@@ -97,6 +106,7 @@ func New(x *index.Index, p history.Params) *Timeline {
 	t.addUnrecordedPauses()
 	t.readHits()
 	t.readSlowCalls()
+	t.readHindrances()
 	if t.HasReplicas() {
 		// Some rules visit every replica, and the header need not say how many there are.
 		for i := range x.Events {
@@ -200,7 +210,9 @@ func (t *Timeline) WithStalls(further ...index.Span) *Timeline {
 		p.Stalls = append(p.Stalls, history.Stall(s))
 	}
 	x, _ := index.New(&p, t.Index.Events) // cannot fail, because these events have been validated
-	return New(x, p)
+	stalled := New(x, p)
+	stalled.Complete = t.Complete // p has a profile even if the header had none
+	return stalled
 }
 
 // HoldsOf returns the holds of the named lock, or nil if the history has no such lock. It does not
@@ -226,6 +238,14 @@ func (t *Timeline) LastEvent(client int, at time.Duration, ops ...history.Op) in
 
 // IsProbe reports whether the history is that of a probe.
 func (t *Timeline) IsProbe() bool { return t.Kind.IsProbe() }
+
+// TTLOf returns the length of the client's own leases, which may be shorter than the ttl of the run.
+func (t *Timeline) TTLOf(client int) time.Duration {
+	if client < len(t.TTLs) {
+		return t.TTLs[client]
+	}
+	return t.TTL
+}
 
 // timingOf returns the time limits that follow from the client's own ttl, which may be shorter than
 // the ttl of the run.
@@ -262,7 +282,10 @@ func (t *Timeline) requestsUntil(client int, at time.Duration) int {
 	return sort.Search(len(t.requests[client]), func(i int) bool { return t.requests[client][i].Time() > at })
 }
 
-// A Rule is one check of a property. Most rules apply whatever a lock promises.
+// A Rule is one check of a property. It is applied to probes and random runs alike. If a rule needs a
+// measurement that the history lacks, the rule itself falls back to the ttl, or checks nothing.
+//
+// Most rules apply whatever a lock promises.
 // docs/reference/checker.md specifies the rules for a lock, and calls them the default invariants.
 // The rules for a task queue are in docs/reference/tasks.md.
 type Rule struct {
@@ -270,9 +293,6 @@ type Rule struct {
 	Property string
 	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
 	Check func(*Pass)
-	// AnyRun means that the rule applies to random runs as well as to probes. The other rules need what
-	// only a probe has: limits from measurements, a record of each request, or replicas.
-	AnyRun bool
 }
 
 // A Pass is one application of a rule to a timeline, with its assumptions and its results. The

@@ -1,4 +1,4 @@
-package promises
+package liveness
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 )
 
 // The exact numbers matter: a bound that is too large would hide every stall.
-func TestProgressBound(t *testing.T) {
+func TestStatedBound(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		p    history.Params
@@ -21,7 +21,7 @@ func TestProgressBound(t *testing.T) {
 			history.Params{TTL: 10 * time.Second, MaxClockDriftPPM: 10_000, RoundTrip: 30 * time.Millisecond, PollEvery: time.Second},
 			10*time.Second + 200*time.Millisecond + 60*time.Millisecond + time.Second},
 	} {
-		if got := progressBound(&test.p); got != test.want {
+		if got := statedBound(&test.p); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
 		}
 	}

@@ -1,0 +1,46 @@
+package timeline
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
+	"github.com/lockproof/lockproof/linearizability/internal/index"
+)
+
+// Hindered reports whether the conditions of a random run may have kept the client from the server
+// at some time in [from, to]. The client may be history.AllClients, which asks about any client.
+//
+// These conditions are outages, slow links and recorded stalls. A probe has none of them. Its links
+// are fast, and it is repeated after a stall, so a stall makes its symptom undecided. A random run is
+// not repeated, but has many cases. So it exempts the cases that a stall has hit, and judges the rest.
+func (t *Timeline) Hindered(client int, from, to time.Duration) bool {
+	return slices.ContainsFunc(t.hindrances, func(i history.Interval) bool {
+		applies := i.Client == client || i.Client == history.AllClients || client == history.AllClients
+		return applies && i.From <= to && from <= i.To
+	})
+}
+
+// readHindrances sets t.hindrances.
+func (t *Timeline) readHindrances() {
+	if t.IsProbe() {
+		return
+	}
+	t.hindrances = slices.Concat(t.Outages, t.Denials)
+	headroom := limits.RequestHeadroom(t.RequestTimeout)
+	for client, roundTrip := range t.RoundTrips {
+		if roundTrip > headroom {
+			t.hindrances = append(t.hindrances, history.Interval{Client: client, To: index.Never})
+		}
+	}
+	// Stalls count if they add up to enough to make a request time out, or to cost a lease.
+	var stalls []index.Span
+	for _, s := range t.Stalls {
+		stalls = append(stalls, index.Span(s))
+	}
+	stalls = Union(stalls)
+	for _, i := range slices.Concat(addingUp(stalls, headroom, t.RequestTimeout), addingUp(stalls, limits.LongStall(t.TTL), t.TTL)) {
+		t.hindrances = append(t.hindrances, history.Interval{Client: history.AllClients, From: i.From, To: i.To})
+	}
+}
