@@ -34,6 +34,8 @@ const (
 	PacketLoss Effect = "packet-loss"
 	// Disconnect: connections are reset, and new ones refused.
 	Disconnect Effect = "disconnect"
+	// HalfOpen: the server drops its connections, and the client learns of it only when it sends something.
+	HalfOpen Effect = "half-open"
 
 	// DelayRequest: a request is delayed, and arrives even if its client has gone.
 	DelayRequest Effect = "delay-request"

@@ -64,9 +64,6 @@ func classes() []Class {
 	return []Class{Reads, Writes, Waits, LockRequests, WorkRequests, ChosenRequests}
 }
 
-// Has reports whether c includes the requests of other.
-func (c Class) Has(other Class) bool { return c == AllRequests || c == other }
-
 // Moment is a point in the life of a request.
 type Moment string
 

@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/historytest"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // workHistory parses lines such as "0 work 1 2", in which client 0 works every 100 ms from 1 s to 2 s. The second
@@ -39,7 +38,7 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 		case "write":
 			e.Delay = to - from
 			add(history.OpWork, history.Info, from, 0)
-		case "cut", "pause", "delay", "lost-write":
+		case "cut", "pause", "delay", "lost-write", "half-open":
 			e.Fault = historytest.Fault(op+"!", e.Client)
 			add(history.OpFault, history.Invoke, from, 0)
 			add(history.OpFault, history.OK, to, 0)
@@ -145,6 +144,14 @@ func TestWork(t *testing.T) {
 			name: "a former leader never leads again", end: 40 * time.Second, want: "c0 stuck violation",
 			history: "0 start 0; 1 start 1; 0 work 1 2; 0 cut 2 6; 1 work 5 9; 1 killed 9",
 		},
+		{
+			name: "a standby waits on a half-open connection", end: 40 * time.Second, want: "c0 stuck warning",
+			history: "0 start 0; 1 start 0; 1 work 1 9; 0 half-open 2 2; 1 killed 9",
+		},
+		{
+			name: "a standby was restarted after a half-open connection", end: 40 * time.Second, want: "c0 stuck violation",
+			history: "0 start 0; 1 start 0; 1 work 1 9; 0 half-open 2 2; 0 fails 3; 0 start 4; 1 killed 9",
+		},
 		{name: "work resumes too late", history: "0 work 1 2; 1 work 30 31", want: "c1 stuck violation"},
 		{name: "jobs in turn", work: job, history: "0 work 1; 0 work 5; 1 work 6; 1 work 7; 0 start 8; 0 work 9"},
 		{name: "a job within another", work: job, history: "0 work 1; 1 work 3; 1 work 4; 0 work 8", want: "c0 late-work violation"},
@@ -163,8 +170,11 @@ func TestWork(t *testing.T) {
 		v := Check(t.Context(), p, h)
 		var got []string
 		for _, s := range v.Symptoms {
-			grade := map[[2]bool]string{{false, false}: "violation", {true, false}: "limitation", {false, true}: "undecided"}
-			got = append(got, fmt.Sprintf("c%d %s %s", s.Client, s.Kind, grade[[2]bool{s.Grade == verdict.GradeLimitation, s.Undecided}]))
+			grade := s.Grade.String()
+			if s.Undecided {
+				grade = "undecided"
+			}
+			got = append(got, fmt.Sprintf("c%d %s %s", s.Client, s.Kind, grade))
 		}
 		if strings.Join(got, ", ") != c.want || v.Malformed != "" {
 			t.Errorf("%s: got %q, want %q %s", c.name, got, c.want, v.Malformed)

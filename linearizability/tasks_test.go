@@ -127,6 +127,14 @@ func TestTasks(t *testing.T) {
 		"submitted before a restart": {submitted + "restart! c0 20-30;" + drain, lost},
 		"lost by the server":         {submitted + "lost-write! c0 10-30;" + drain, mayBeLost},
 
+		"stops, half-open":           {first + "half-open! c0 30-30; submit! c0 201 Task=b", "takes-no-tasks warning"},
+		"stops in a new process":     {first + "half-open! c0 30-30; exit! c0 35 fail; start! c0 36; task! c0 40-43 Task=b; submit! c0 201 Task=c", stops},
+		"held up, half-open":         {submitted + "half-open! c0 19-19;" + drain, "task-lost warning"},
+		"late ack, half-open":        {"half-open! c0 2-2;" + claimed + first + second, mayRepeat},
+		"two half-open connections":  {"half-open! c0 2-2;" + first + "task! c0 40-43 Task=a;" + second, mayRepeat},
+		"half-open in a bystander":   {"half-open! c2 2-2;" + first + second, twice},
+		"half-open before a restart": {"start! c0 1; half-open! c0 2-2; exit! c0 3 fail; start! c0 4;" + first + second, twice},
+
 		"stops":           {first + "cut! c0 30-50; submit! c0 201 Task=b", stops},
 		"never finishes":  {first + "cut! c0 30-50; submit! c0 59 Task=b; task! c0 60- Task=b; submit! c0 201 Task=c", stops},
 		"never says so":   {"Ends=0; cut! c0 30-50; submit! c0 59 Task=b; task! c0 60- Task=b; submit! c0 201 Task=c", ""},

@@ -225,7 +225,7 @@ func (w *World) picks(p *activeFault, c *call, at fault.Moment) bool {
 	switch {
 	case at != p.moment && at != countsAt, p.ended:
 		return false
-	case !p.Class.Has(c.kind.class().ops()), p.Op != "" && p.Op != c.method():
+	case !faultinfo.Includes(p.Class, c.kind.class().ops()), p.Op != "" && p.Op != c.method():
 		return false
 	case p.Nth == 0:
 		return at == p.moment && (p.Every || w.perMille(w.chance, p.Chance))

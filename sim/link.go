@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -37,7 +38,7 @@ type byClass [classes]int64
 
 func (b *byClass) add(p *activeFault, sign int) {
 	for class := range classes {
-		if p.Class.Has(class.ops()) {
+		if faultinfo.Includes(p.Class, class.ops()) {
 			b[class] += int64(sign) * p.Amount
 		}
 	}

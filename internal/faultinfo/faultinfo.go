@@ -51,6 +51,9 @@ func Forms(e fault.Effect) (forms []fault.Fault) {
 	return forms
 }
 
+// Includes reports whether the class c includes the requests of the class other.
+func Includes(c, other fault.Class) bool { return c == fault.AllRequests || c == other }
+
 // OfApplication reports whether only the script of an application can tell the requests of c.
 func OfApplication(c fault.Class) bool {
 	return c == fault.LockRequests || c == fault.WorkRequests || c == fault.ChosenRequests

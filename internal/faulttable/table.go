@@ -42,6 +42,9 @@ var table = [...]Info{
 	{Name: "disconnect", Group: Network, Impact: Cuts, Span: Recovering, byName: true,
 		Summary: "connections are reset, and new ones refused",
 		Words:   Words{"a lost connection", "loses its connections", "can connect again"}},
+	{Name: "half-open", Group: Network, Impact: Cuts, Span: Instant, byName: true,
+		Summary: "the server drops its connections, and the client learns of it only when it sends something",
+		Words:   Words{"a half-open connection", "loses its connections, and is not told", ""}},
 
 	{Name: "delay-request", Group: Message, Impact: Delays, At: sent, Blocks: true, ByNth: true,
 		Summary: "a request is delayed, and arrives even if its client has gone",

@@ -51,6 +51,7 @@ func Fault(name string, client int) *fault.Fault {
 		"late!":        {Effect: fault.DelayRequest, Target: client, Trigger: fault.Trigger{Nth: 1}},
 		"cut!":         {Effect: fault.Partition, Target: client},
 		"pause!":       {Effect: fault.Pause, Target: client},
+		"half-open!":   {Effect: fault.HalfOpen, Target: client},
 		"terminate!":   {Effect: fault.Terminate, Target: client},
 		"restart!":     {Effect: fault.StoreRestart, Target: fault.Store},
 		"skew!":        {Effect: fault.ClockOffset, Target: client, Amount: 1},

@@ -46,12 +46,13 @@ type conn struct {
 	lingerUntil time.Time        // before which the end of the requests does not pass
 
 	// Guarded by proxy.mu.
-	server  *net.TCPConn     // nil until dialled
-	broken  [directions]bool // dropped a chunk, so delivers nothing more
-	closed  bool
-	crashed bool // the client's process crashed, which closed its end
-	lingers bool // a request was held, which must arrive even if the client has gone
-	drained bool // the client's data and EOF have all been delivered
+	server   *net.TCPConn     // nil until dialled
+	broken   [directions]bool // dropped a chunk, so delivers nothing more
+	halfOpen bool             // the server's end is closed, and the client has not been told
+	closed   bool
+	crashed  bool // the client's process crashed, which closed its end
+	lingers  bool // a request was held, which must arrive even if the client has gone
+	drained  bool // the client's data and EOF have all been delivered
 }
 
 // chunk is some bytes in transit, or the end of the stream.
@@ -192,6 +193,9 @@ func (c *conn) read(dir Direction, from stream) {
 			c.clientGone.Store(over)
 		}
 		c.queue(dir, b, over, due)
+		if dir == Requests {
+			c.resetIfHalfOpen()
+		}
 		if !over {
 			continue
 		}

@@ -52,6 +52,7 @@ var effects = map[fault.Effect]effect{
 	fault.PartitionReplies:  {needs: Proxies, apply: cutProxies(Replies)},
 	fault.Hold:              {needs: Gate, apply: onProxies((*Proxy).Hold, (*Proxy).Release)},
 	fault.Disconnect:        {needs: Proxies, apply: disconnect},
+	fault.HalfOpen:          {needs: Proxies, apply: onProxies((*Proxy).HalfOpen, func(*Proxy) {})},
 
 	fault.DelayRequest:     {holds: true},
 	fault.DelayReply:       {holds: true},

@@ -22,6 +22,8 @@ func (l Lacks) Check(f fault.Fault) error {
 		return faultinfo.UnsupportedError("it needs " + RequestLog)
 	case l[e.needs]:
 		return faultinfo.UnsupportedError("it needs " + e.needs)
+	case f.Effect == fault.HalfOpen && !showsKeepalive():
+		return faultinfo.UnsupportedError("it needs a host that shows which sockets have TCP keepalive, as Linux does")
 	}
 	return nil
 }

@@ -61,7 +61,8 @@ type ProxyConfig struct {
 // simulates that, whatever its duration: bytes that are sent or would arrive in a partitioned
 // direction are lost, and a stream with a gap delivers nothing more. Neither side notices; there is
 // no reset or EOF, even if the peer crashes. Once everything is healed, connections that lost data
-// are reset on both sides and the others stay open, as in TCP.
+// are reset on both sides and the others stay open. In TCP, a client that only waits for a reply may
+// get no such reset; [Proxy.HalfOpen] simulates that.
 //
 //	client ──a──► | cut | ──b──X            heal ──► reset to both ends
 //	              a arrived, b is lost, replies still arrive
@@ -218,7 +219,7 @@ func (p *Proxy) resetBroken() {
 		return
 	}
 	for c := range p.conns {
-		if c.broken != [directions]bool{} {
+		if c.broken != [directions]bool{} && !c.halfOpen {
 			c.reset()
 		}
 	}

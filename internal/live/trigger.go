@@ -89,7 +89,7 @@ func (in *injection) matches(t *tap, id wire.ID) bool {
 	case faultinfo.OfApplication(in.Class):
 		return in.targets.Classify(r) == in.Class
 	default:
-		return in.Class.Has(classOf(r.Op))
+		return faultinfo.Includes(in.Class, classOf(r.Op))
 	}
 }
 

@@ -41,7 +41,7 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 // LiveFaultError returns nil if a random run on a real server can inject faults of kind e into the
 // clients of the subject. Otherwise it returns an error that gives the reason.
 func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
-	if e == fault.LostWrite || e == fault.StoreClock {
+	if e == fault.LostWrite || e == fault.StoreClock || e == fault.HalfOpen {
 		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil

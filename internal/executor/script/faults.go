@@ -87,8 +87,8 @@ var (
 		// A library need not withstand these, unless it promises to.
 		fault.ClockStop, fault.ClockBack, fault.Suspend, fault.DuplicateRequest, fault.Refuse,
 		fault.StaleRead, fault.ForeignRecord, fault.RemoveRecord, fault.RestoreRecord,
-		// These apply only to the processes of an application.
-		fault.Terminate, fault.KillMain,
+		// These apply only to an application.
+		fault.Terminate, fault.KillMain, fault.HalfOpen,
 	}
 
 	// inRenewals has the reactions with which an effect is probed at the requests of a renewal. An

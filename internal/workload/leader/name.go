@@ -108,6 +108,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return cause + " leaves its children running",
 			"A child that works or keeps the lock must end with its parent. " +
 				"If a container or systemd sees to that, accept this finding in a baseline."
+	case s.Kind == verdict.Stuck && p.Fault.Effect == fault.HalfOpen && !p.Profile.Permanent:
+		return "A standby is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
 	case s.Kind == verdict.Stuck && s.Client == script.Victim && p.Point.Step == Leader:
 		return cause + " keeps the former leader from leading again",
 			"A replica that has lost the lead must ask for the lock again, or exit so that it is restarted."

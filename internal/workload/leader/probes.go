@@ -48,6 +48,12 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 		info := faulttable.Describe(effect)
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
+		case effect == fault.HalfOpen:
+			// This fault tests a replica that waits, so only a standby of a service gets it. A leader whose
+			// lock ends with its connection could not know that it has lost the lock.
+			if !work.Job {
+				probes = append(probes, probesOf(f, Standby, work.Standby)...)
+			}
 		case live.Lacks(nil).Check(f) != nil:
 			// Only the simulator can inject this fault, so it gets no probe. (Lacks(nil) stands for a
 			// live run with every facility, such as proxies and a server that can be restarted.)

@@ -26,6 +26,11 @@ func TestProbesAreWholeProduct(t *testing.T) {
 		switch info := faulttable.Describe(effect); {
 		case live.Lacks(nil).Check(fault.Fault{Effect: effect}) != nil:
 			continue
+		case effect == fault.HalfOpen:
+			points = "standby/0"
+			if names["leader/0/half-open"] {
+				t.Error("the leader gets a half-open connection")
+			}
 		case info.OnStore():
 			points = "server/0"
 		case info.OnMessage():

@@ -112,6 +112,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
 	case s.Lacks != "":
 		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
+	case f.Effect == fault.HalfOpen && s.Kind != verdict.RanTwice && s.Kind != verdict.ReplicaFails:
+		return "A replica is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
 	case s.Kind == verdict.ReplicaFails:
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
 	case faultinfo.Impact(f) == faulttable.Skews:

@@ -48,7 +48,10 @@ var taskEffects = map[string][]fault.Effect{
 		fault.Crash, fault.Terminate, fault.KillMain, fault.Pause,
 		fault.Partition, fault.Disconnect, fault.Hold, fault.ErrorReply,
 	},
-	Idle: {fault.Crash, fault.Terminate, fault.Pause, fault.Partition, fault.Disconnect, fault.ErrorReply, fault.ClockOffset},
+	Idle: {
+		fault.Crash, fault.Terminate, fault.Pause,
+		fault.Partition, fault.Disconnect, fault.HalfOpen, fault.ErrorReply, fault.ClockOffset,
+	},
 	// The effects in the step Claim all begin after the server has replied. A request that claims a
 	// task looks just like a poll that finds none, so only the reply shows which request to hit.
 	Claim:   {fault.Crash, fault.Terminate, fault.Pause, fault.ResetReply, fault.DelayReply},

@@ -181,6 +181,10 @@ func workResumes(p *timeline.Pass) {
 			if p.Exceeds(last, at, limits.WorkLimit(*p.Profile, p.TTL)) {
 				idle := humanize.Duration(at - last)
 				s := verdict.Symptom{Kind: verdict.Stuck, Note: "nobody works for " + idle, Client: shouldWork(p, at), At: at}
+				// If the lock is permanent, no standby would take over with working connections either.
+				if !p.Profile.Permanent && p.HalfOpenDuring(index.Span{From: last, To: at}) {
+					s.Grade = verdict.GradeWarning
+				}
 				events := []int{
 					lastWork,
 					p.LastEvent(0, at, history.OpStart, history.OpExit),

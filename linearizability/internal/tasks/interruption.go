@@ -30,7 +30,8 @@ type cause struct {
 	// client is the replica.
 	client int
 	// redelivered is when the server gave the task to the replica again during the fault, or 0. It
-	// makes each such delivery a cause of its own; see redeliveries.
+	// makes each such delivery a cause of its own; see redeliveries. For fault.HalfOpen, it is when the
+	// process took the task.
 	redelivered time.Duration
 }
 
@@ -46,6 +47,13 @@ func interruptions(p *timeline.Pass, has possession) (causes []cause) {
 			// A process that has been told to stop may drop any task from then on. The span of f may
 			// reach into the life of the replica's next process, but f does that process no harm.
 			ended = ended || process.From <= f.From && f.From <= has.To
+		case f.Effect == fault.HalfOpen:
+			// The process finds out about each of its connections only when it next uses that connection,
+			// however much later that is. For example, c0 has a pool of two, and loses the acknowledgment
+			// of one task on each. So the fault is a separate cause for each task that the process takes.
+			if process.From <= f.From && f.From <= has.To {
+				causes = append(causes, cause{fault: &p.Faults[i], client: process.Client, redelivered: has.needed})
+			}
 		case hinders(p, f) && reaches(p, f, has):
 			causes = append(causes, cause{fault: &p.Faults[i], client: process.Client})
 		}

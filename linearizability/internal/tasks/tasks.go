@@ -143,7 +143,8 @@ func noneIsLost(p *timeline.Pass) {
 		}
 		// With at-most-once delivery, a task must not begin again if the process that was running it
 		// has exited. Its loss is final, and there is no need to wait for the timeout.
-		switch final := atMostOnce && t.Abandoned(); {
+		final := atMostOnce && t.Abandoned()
+		switch {
 		case !overdue && !final:
 			continue
 		case p.Exempts(len(t.Runs) == 0 && serverWasDown(p, t.Known), index.ExemptUnknownOutcome):
@@ -157,6 +158,10 @@ func noneIsLost(p *timeline.Pass) {
 			if mayBeDropped(p, log, t, end) {
 				excuse(&s, exactlyOnce)
 			}
+		}
+		// The task may be waiting for a replica that is itself still waiting for the server.
+		if s.Violates() && !final && p.HalfOpenDuring(index.Span{From: idleSince, To: end}) {
+			s.Grade = verdict.GradeWarning
 		}
 		p.Report(s, cite(p, t, end), format, t.ID, index.Text(end-t.Known), assumed)
 	}
@@ -211,10 +216,13 @@ func replicaGoesOn(p *timeline.Pass) {
 	}
 	for _, client := range survivors {
 		s := verdict.Symptom{Kind: verdict.TakesNoTasks, Note: present + " no task for " + idle, Client: client, At: p.End}
-		// Replicas may create their tasks from a schedule that they keep in the server. If the server
-		// has lost a write, it may have lost that schedule, so that no task is created any more.
-		if serverFailed(p, 0, p.End) {
+		switch {
+		case serverFailed(p, 0, p.End):
+			// Replicas may create their tasks from a schedule that they keep in the server. If the server
+			// has lost a write, it may have lost that schedule, so that no task is created any more.
 			excuse(&s, reliableServer)
+		case p.HalfOpenDuring(index.Span{From: since, To: p.End}):
+			s.Grade = verdict.GradeWarning
 		}
 		p.Report(s, append([]int{p.LastEvent(client, p.End, history.OpTask)}, kills...),
 			"%s no task for %s, although no fault was active and no other replica %[1]s any", past, idle)

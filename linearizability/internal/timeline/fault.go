@@ -167,6 +167,16 @@ func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) t
 	return index.Span{}, false
 }
 
+// HalfOpenDuring reports whether, at some time in s, a process was running whose connections had been
+// made half-open. Such a process may be waiting for a reply that never comes. A history cannot show whether
+// the process would wait for ever, or has a read timeout that is longer than s. So a wait that this can
+// explain is only a warning.
+func (t *Timeline) HalfOpenDuring(s index.Span) bool {
+	return slices.ContainsFunc(t.Faults, func(f Fault) bool {
+		return f.Effect == fault.HalfOpen && f.From <= s.To && t.LastEvent(f.Target, s.From, history.OpExit) < f.Began
+	})
+}
+
 // WithRecovery returns the span of f, extended by the time that a client may need to recover from
 // f. A lease that is granted during that extra time may still be lost because of f.
 func (t *Timeline) WithRecovery(f Fault) index.Span {
