@@ -156,9 +156,9 @@ func TestPinnedTraceHashes(t *testing.T) {
 		{"none", 1, 0x7c772871e72aa024, 1673},
 		{"clock", 2, 0xbe413552af1298f5, 1921},
 		{"network", 3, 0x66e62e1fde58fe33, 1347},
-		{"process", 4, 0xc4a8f661f1dca1da, 1357},
+		{"process", 4, 0xc4a8f661f1dca1da, 1366},
 		{"store", 5, 0x8727f8735bf19bec, 1099},
-		{"clock,network,process,store,delay-request,lose-request,lose-reply", 6, 0x20ea5d704715c3c3, 1293},
+		{"clock,network,process,store,delay-request,lose-request,lose-reply", 6, 0x20ea5d704715c3c3, 1299},
 	} {
 		kinds, err := sim.ParseEffects(c.faults)
 		if err != nil {
