@@ -134,6 +134,7 @@ func TestWork(t *testing.T) {
 		{name: "such a job hides the cause", work: refuses, history: "0 work 1 3; 1 rejected 2", want: "c1 replica-fails violation"},
 		{name: "the lock of such a job is a row", work: refuses, history: "0 work 1 3; 1 duplicate-lock 2"},
 		{name: "an overwritten lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 2", want: "c0 overwrite violation"},
+		{name: "a lease that the server forgot", history: "1 claim 1 3; 1 work 1 3; 0 lost-write 1.2 1.3; 0 claim 2"},
 		{name: "an expired lease", history: "1 claim 1 3; 1 work 1 3; 0 claim 4 3"},
 		{name: "a released lease", history: "1 claim 1 3; 1 work 1 2; 1 claim 2; 0 claim 2.1 3"},
 		{name: "perhaps released", history: "1 claim 1 3; 1 work 1 2; 1 maybe 2; 0 claim 2.1 3"},

@@ -29,6 +29,7 @@ import (
 //
 //   - a history.OpRequest for each of the lock's requests that reached the server;
 //   - a history.OpClaim with TTL 0 for each release;
+//   - a history.OpClaim for each grant whose record another replica has deleted; see deletedGrant;
 //   - a history.OpClaim for any other write of the lock's Kubernetes Lease, unless it was refused.
 //
 // An OpClaim says that a replica has taken the lock for the event's TTL, or has left it free. It has
@@ -79,6 +80,12 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				events = append(events, request)
 			}
 			events = append(events, claim)
+			if grant, ok := releases.deletedGrant(q, requests); ok && lease == nil {
+				claim.At = int64(grant.TookEffect())
+				claim.Client = grant.Client
+				claim.TTL = grant.Lease
+				events = append(events, claim)
+			}
 		case lease != nil && recorded && outcome != wire.Refused:
 			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
 			// q states none, as a patch may, the previous duration still holds.
@@ -196,6 +203,45 @@ func (f *releaseFinder) isRelease(q wire.Request) bool {
 		// a held lock.
 		isLock := f.KnowsLock() || ask.Outcome() == wire.Refused
 		return isLock && namesDeleted(ask.Text, q.Deletes) && f.IsLockRequest(ask)
+	})
+}
+
+// deletedGrant returns the request that gave another replica the lease which the given release has
+// deleted, if the requests prove that. For example, c1 sends "SET job c1 NX PX 2000" and gets OK, and a
+// second later c0 sends "DEL job" and gets 1.
+//
+// Other grants get no history.OpClaim, because a release may go unrecognized, as in a script that also
+// wakes a waiter. The next grant would then seem to overwrite a valid lease.
+func (f *releaseFinder) deletedGrant(release wire.Request, requests []wire.Request) (grant wire.Request, ok bool) {
+	// The release must name nothing but the key. Any other may compare the owner, and report success
+	// although it has left the record alone.
+	if release.Deletes == nil || len(release.Deletes.Keys) != 1 || release.Text != release.Op+" "+release.Deletes.Keys[0] {
+		return wire.Request{}, false
+	}
+	// lastOwn is the latest time at which the releasing replica may have got the record for itself.
+	lastOwn := time.Duration(0)
+	for _, q := range requests {
+		earlier := q.Delivered > 0 && q.Delivered < release.Delivered
+		declined := q.Outcome() == wire.Refused || q.Outcome() == wire.Ambiguous
+		if !earlier || declined || q.Server != release.Server || !namesDeleted(q.Text, release.Deletes) {
+			continue
+		}
+		if q.Client == release.Client {
+			lastOwn = max(lastOwn, q.Delivered, q.Answered)
+		} else if q.TookEffect() > grant.TookEffect() && f.isGrant(q) {
+			grant = q
+		}
+	}
+	// Requests that were under way at the same time may have reached the server in either order.
+	inOrder := lastOwn < grant.Delivered && 0 < grant.Answered && grant.Answered < release.Delivered
+	return grant, inOrder && release.TookEffect() < grant.Delivered+grant.Lease
+}
+
+// isGrant reports whether q, which has taken effect, gave its replica a lease. It must state a lease, and
+// be an operation that a standby is refused. An EXPIRE is no grant, because it works on anybody's record.
+func (f *releaseFinder) isGrant(q wire.Request) bool {
+	return q.Lease > 0 && slices.ContainsFunc(f.asks, func(ask wire.Request) bool {
+		return ask.Op == q.Op && ask.Outcome() == wire.Refused
 	})
 }
 

@@ -78,6 +78,49 @@ func TestReleases(t *testing.T) {
 	}
 }
 
+func TestDeletedGrant(t *testing.T) {
+	const (
+		asks    = "1 set job b nx px 9 -> $-1"
+		takes   = "1 set job b nx px 9 -> +OK"
+		deletes = "0 del job -> :1"
+		checks  = "0 eval if_redis.call('get',KEYS[1])==ARGV[1]_then_redis.call('del',KEYS[1])_end_return_1 1 job a -> :1"
+	)
+	for name, c := range map[string]struct {
+		lines []string
+		want  time.Duration // the line of the grant, or 0
+	}{
+		"the successor's lease":    {[]string{asks, takes, deletes}, 2},
+		"after a failed renewal":   {[]string{asks, takes, "0 evalsha 3b00 1 job a -> :0", deletes}, 2},
+		"a deletion of nothing":    {[]string{asks, takes, "0 del job -> :0"}, 0},
+		"a deletion of two keys":   {[]string{asks, takes, "0 del job other -> :1"}, 0},
+		"a script that may refuse": {[]string{asks, takes, checks}, 0},
+		"its own lease":            {[]string{asks, takes, "0 set job a nx px 9 -> +OK", deletes}, 0},
+		"its own, by a script":     {[]string{asks, takes, "0 evalsha 3b00 1 job a -> :1", deletes}, 0},
+		"a standby sets the ttl":   {[]string{asks, "1 pexpire job 9 -> :1", deletes}, 0},
+		"another key":              {[]string{asks, "1 set x:job b nx px 9 -> +OK", deletes}, 0},
+		"an expired lease":         {[]string{asks, takes, deletes}, 0},
+	} {
+		w := converse("tick", c.lines...)
+		w.SetLock(regexp.MustCompile("job"))
+		requests := w.log.Since(0)
+		for i := range requests {
+			requests[i].Answered = requests[i].Delivered
+			if name == "an expired lease" {
+				requests[i].Lease = min(requests[i].Lease, 1)
+			}
+		}
+		var got time.Duration
+		for _, e := range w.leaseEvents(nil, requests) {
+			if e.Op == history.OpClaim && e.Client == 1 && e.TTL > 0 {
+				got = e.Time()
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: the grant is at %d, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestWorkExcludesRollbacks(t *testing.T) {
 	for end, want := range map[string]int{"0 COMMIT -> COMMIT": 1, "0 COMMIT -> ROLLBACK": 0, "0 ROLLBACK -> ROLLBACK": 0} {
 		w := converse("results", "0 BEGIN -> BEGIN", "0 INSERT INTO results VALUES (1) -> INSERT 0 1", end)

@@ -540,8 +540,8 @@ func workArrivesInOrder(p *timeline.Pass) {
 }
 
 // noOverwrite checks that no replica writes the record of a lock while the lease of another replica
-// is still valid. The history has an OpClaim event for each write of the record. The event's TTL is
-// the length of the lease that the write took.
+// is still valid. The history has an OpClaim event for each write of the record whose meaning is
+// known. The event's TTL is the length of the lease that the write took, or 0 for a release.
 func noOverwrite(p *timeline.Pass) {
 	last := map[string]history.Event{} // the latest write of each lock
 	for i, e := range p.Index.Events {
@@ -553,6 +553,14 @@ func noOverwrite(p *timeline.Pass) {
 		left := held.Time() + held.TTL - e.Time()
 		// A write whose outcome is unknown (Info) proves nothing, because it may not have been applied.
 		if p.Exempts(held.Phase == history.Info && left > 0 || e.Phase == history.Info, index.ExemptUnknownOutcome) {
+			continue
+		}
+		// A server fault may have ended a lease unknown to its holder, or brought an older record back.
+		// The writer may then rightly take the record for its own.
+		tampered := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+			return f.Impact() == faulttable.BreaksContract && f.Overlaps(held.Time()-held.TTL, e.Time())
+		})
+		if p.Exempts(tampered && left > 0, index.ExemptTampered) {
 			continue
 		}
 		p.Tally.Count(index.NotExempt)
