@@ -121,6 +121,8 @@ func StartStore(t *testing.T) string {
 		held, takes := time.Now().Before(ends[key]), op == "SET" || op == "TAKE"
 		switch owns := held && owners[key] == owner; {
 		case op == "APPEND", op == "EXISTS" && held:
+		case op == "DROP": // like DEL, but for any owner
+			delete(ends, key)
 		case takes && held, !takes && !owns:
 			fmt.Fprint(conn, "$-1\r\n")
 			return

@@ -28,7 +28,7 @@ const cutOff script.Reaction = "cut-off"
 // victim sends in the given step. It returns none unless the application is a service whose leader
 // keeps sending the lock's requests, because no other application is known to count a lease.
 func lateReplyProbes(work history.Work, step string, requests ...fault.Trigger) (probes []script.Probe) {
-	if work.Job || !work.Leader.Lock {
+	if !renews(work) {
 		return nil
 	}
 	for i, t := range requests {
@@ -80,8 +80,7 @@ func (g *group) deliverAndCutOff(deliver func()) {
 		g.Driver().Until(timing.LateGrant(lease), func() bool { return g.Until(0, works) })
 	}
 	// Unlike a partition, this fault lets the delayed reply through, and the requests of the work too.
-	renewals := fault.Trigger{Class: fault.LockRequests, Every: true}
-	reconnect := g.Inject(fault.Fault{Effect: fault.DelayRequest, Target: script.Victim, Trigger: renewals}, nil)
+	reconnect := g.Inject(delayLockRequests(script.Victim), nil)
 	defer reconnect()
 	deliver()
 	if g.Until(g.takeoverLimit(), g.Progressed(contender)) {

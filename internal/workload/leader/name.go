@@ -131,6 +131,9 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return "A replica works without the lock, with no fault",
 			"Work only while holding the lock, and renew it. " +
 				"If a standby prints such lines too, narrow --work. If the replicas share tasks, use --task."
+	case p.Point.Step == Leader && s.Client != script.Victim && (p.Reaction == comesBack || p.Reaction == replica.Terminated):
+		return cause + " lets the former leader free its successor's lock",
+			"Release the lock only if it still names this replica, and check that in the same atomic request."
 	case faultinfo.Impact(p.Fault) == faulttable.Skews:
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:

@@ -67,7 +67,7 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 			probes = slices.Concat(probes, probesOf(f, Leader, work.Leader), probesOf(f, Standby, work.Standby))
 		}
 	}
-	return probes
+	return append(probes, comebackProbes(work)...)
 }
 
 // probesOf returns the probes of the fault f in one step. They differ in the requests at which f is

@@ -41,6 +41,10 @@ func (g *group) steps() {
 	case g.probe.Point.Step == Starting:
 		g.disturbStart(victim, contender)
 		g.watchSurvivor(victim, contender)
+	case g.probe.Reaction == comesBack:
+		// There are two standbys, so the victim need not be the next leader, as watchSurvivor expects.
+		g.disturb(g.lineUp(victim, contender))
+		g.watch(victim)
 	case g.probe.Point.Step == Leader:
 		g.disturb(g.lineUp(victim, contender))
 		g.watchSurvivor(victim, contender)
@@ -66,11 +70,11 @@ func (g *group) steps() {
 // until they could take over, and returns them. Usually the given standby is the only one.
 func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	standbys := []*replica.Replica{standby}
-	// Add the observer as a second standby if the victim is going to exit while another replica
-	// leads. The victim might wrongly release that leader's lock as it exits. The bug shows only if a
-	// third replica is there to take the lock.
+	// Add the observer as a second standby if the victim is going to exit or step down while another
+	// replica leads. The victim might wrongly release that leader's lock. The two leaders that result
+	// show only if a third replica is there to take the lock.
 	endsStandby := g.probe.Point.Step == Standby && faultinfo.Impact(g.probe.Fault) == faulttable.Kills
-	if endsStandby || g.probe.Reaction == replica.Terminated {
+	if endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack {
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}
 	g.lead(leader)
@@ -151,13 +155,18 @@ func (g *group) awaitMoment() {
 	// for a leader: it may notice a fault only when a renewal fails, and the next renewal is then
 	// furthest away.
 	if g.probe.Point.Step != Standby {
-		since := g.Now()
-		every := g.probe.Profile.RenewEvery.D()
-		g.Until(timing.Beyond(every), func() bool { return g.Replicas()[script.Victim].Status().Asked > since })
-		g.Wait(timing.AfterRenewal(every))
+		g.awaitRenewal(g.Replicas()[script.Victim])
 	}
 	// Let runs with different seeds try different moments. The seed 0 adds no delay.
 	g.WaitBySeed(g.lease)
+}
+
+// awaitRenewal waits until just after the next renewal of the given leader.
+func (g *group) awaitRenewal(leader *replica.Replica) {
+	since := g.Now()
+	every := g.probe.Profile.RenewEvery.D()
+	g.Until(timing.Beyond(every), func() bool { return leader.Status().Asked > since })
+	g.Wait(timing.AfterRenewal(every))
 }
 
 // lostLead reports whether the probe's fault is meant for the leader of a service, but the victim no
@@ -191,6 +200,10 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
+	deliver := func() {}
+	if f.Effect == fault.Terminate && g.probe.Reaction == comesBack {
+		deliver = g.delayRelease()
+	}
 	end := g.Arm(f)
 	defer g.Restart(victim)
 	defer end()
@@ -216,17 +229,27 @@ func (g *group) disturb(standbys []*replica.Replica) {
 		// A standby has taken over. Give the victim time to show whether it is still working.
 		g.Wait(timing.SuccessorWork(g.lease))
 	}
-	if g.probe.Reaction == replica.Terminated {
+	switch {
+	case g.probe.Reaction == replica.Terminated:
 		// Send SIGTERM to the paused victim, and then let it resume and handle the signal.
 		victim.KeepDown()
 		defer g.Inject(fault.Fault{Effect: fault.Terminate, Target: victim.Index()}, nil)()
-		end()
+		g.letBack(end)
+		g.awaitExit(victim)
+	case f.Effect == fault.Terminate && g.probe.Reaction == comesBack:
+		g.letBack(deliver)
+		g.awaitExit(victim)
+	case f.Effect == fault.Terminate:
+		g.awaitExit(victim)
+	case g.probe.Reaction == comesBack:
+		g.letBack(end)
 	}
-	if g.probe.Reaction == replica.Terminated || f.Effect == fault.Terminate {
-		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
-		g.Until(g.lease, func() bool { return !victim.Runs() })
-		g.Kill(victim)
-	}
+}
+
+// awaitExit gives r a grace period in which to exit after SIGTERM, and then kills it, as a supervisor does.
+func (g *group) awaitExit(r *replica.Replica) {
+	g.Until(g.lease, func() bool { return !r.Runs() })
+	g.Kill(r)
 }
 
 // disturbStart plays the steps Starting and Takeover. It injects the probe's fault before the victim

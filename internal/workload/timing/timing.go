@@ -268,6 +268,11 @@ func LateRenewal(lease, renewEvery, workEvery time.Duration) time.Duration {
 // overlap with the former leader is long enough to show.
 func SuccessorWork(lease time.Duration) time.Duration { return lease / 3 }
 
+// WithoutRenewal is how long a leader's renewals are held up while a former leader comes back. In that
+// time a standby must find the lock free, if the former leader has freed it, and begin to work. A longer
+// time would not help, because a careful leader stops working before its lease ends.
+func WithoutRenewal(lease time.Duration) time.Duration { return lease * 3 / 4 }
+
 // NextTasks is added to a wait, so that the replicas have the time to reach their next task. The
 // argument is the longest time between two tasks. The result covers two such intervals, because a
 // replica may just have missed a task.
