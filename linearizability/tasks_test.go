@@ -83,7 +83,8 @@ func TestTasks(t *testing.T) {
 		"a stall explains one":        {first + "stall c-1 21-40;" + second + "task! c2 60-63 Task=a", twice},
 
 		"a stall of half a lease":   {claimed + "task! c0 20-27 Task=a; stall c-1 21-26; task! c1 26-29 Task=a", suspect},
-		"a stall, far below --ttl":  {"TTL=120;" + claimed + "task! c0 20-52 Task=a; stall c-1 21-51; task! c1 51-54 Task=a", suspect},
+		"a stall, far below --ttl":  {"TTL=120;" + claimed + "task! c0 20-52 Task=a; stall c-1 21-51; task! c1 51-54 Task=a", stalls},
+		"shorter than a takeover":   {"TTL=120;" + claimed + "task! c0 20-29 Task=a; stall c-1 20-28; task! c1 28-31 Task=a", suspect},
 		"acked soon after a stall":  {claimed + "task! c0 20-26 Task=a; stall c-1 21-25; request! c0 26 Task=a Acknowledges;" + second, suspect},
 		"a long and a short stall":  {first + "stall c-1 21-40;" + second + "request! c0 79 Task=b Claims; task! c0 80-87 Task=b; stall c-1 81-86; task! c1 86-89 Task=b", suspect},
 		"a stall during the ack":    {claimed + "task! c0 20-21 Task=a; request! c0 21 Task=a Acknowledges; stall c-1 21-59;" + second, stalls},
@@ -134,6 +135,15 @@ func TestTasks(t *testing.T) {
 		"two half-open connections":  {"half-open! c0 2-2;" + first + "task! c0 40-43 Task=a;" + second, mayRepeat},
 		"half-open in a bystander":   {"half-open! c2 2-2;" + first + second, twice},
 		"half-open before a restart": {"start! c0 1; half-open! c0 2-2; exit! c0 3 fail; start! c0 4;" + first + second, twice},
+
+		"a race, half-open":          {"half-open! c0 2-2;" + claimed + first + "task! c1 21-24 Task=a", twice},
+		"acknowledged, half-open":    {"half-open! c0 2-2; request! c0 20 Task=a Claims; task! c0 20-20 Task=a; request! c0 20 Task=a Acknowledges;" + second, twice},
+		"every dead connection":      {"half-open! c0 2-2;" + repeated(4, 30), mayRepeat},
+		"more than a pool has":       {"half-open! c0 2-2;" + repeated(5, 30), twice + ", " + mayRepeat},
+		"a batch on one connection":  {"half-open! c0 2-2;" + repeated(5, 4), mayRepeat},
+		"hangs in a task, half-open": {"half-open! c0 2-2; task! c0 20- Task=a; task! c1 30-33 Task=b;" + drain, "task-lost warning"},
+		"lost after the recovery":    {"half-open! c0 2-2; task! c0 20- Task=a; task! c0 30-33 Task=b;" + drain, lost},
+		"lost by a bystander":        {"half-open! c2 2-2; task! c0 20- Task=a;" + drain, lost},
 
 		"stops":           {first + "cut! c0 30-50; submit! c0 201 Task=b", stops},
 		"never finishes":  {first + "cut! c0 30-50; submit! c0 59 Task=b; task! c0 60- Task=b; submit! c0 201 Task=c", stops},
@@ -236,6 +246,16 @@ func TestEarlierStallChangesNoVerdictOnTask(t *testing.T) {
 			r.Fatalf("%s: got %q after %s and %q without it", script, with, stall, without)
 		}
 	})
+}
+
+// repeated returns a script in which c0 runs n tasks at the given interval, and c1 repeats each of them
+// two seconds later.
+func repeated(n, interval int) (script string) {
+	for i := range n {
+		at := 20 + i*interval
+		script += fmt.Sprintf("task! c0 %d-%d Task=t%d; task! c1 %d-%d Task=t%[3]d;", at, at+3, i, at+20, at+23)
+	}
+	return script
 }
 
 // parseTasks returns the history of three replicas. The script may begin with a field of history.TaskProfile.

@@ -112,7 +112,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
 	case s.Lacks != "":
 		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
-	case f.Effect == fault.HalfOpen && s.Kind != verdict.RanTwice && s.Kind != verdict.ReplicaFails:
+	case f.Effect == fault.HalfOpen && s.Grade == verdict.GradeWarning:
 		return "A replica is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
 	case s.Kind == verdict.ReplicaFails:
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."

@@ -37,7 +37,7 @@ type cause struct {
 
 // interruptions returns the causes that may have kept a process from telling the server that it still
 // had a task, or that it had finished the task. The server may then give the task to another process.
-func interruptions(p *timeline.Pass, has possession) (causes []cause) {
+func interruptions(p *timeline.Pass, log *worklog.TaskLog, has possession) (causes []cause) {
 	process := has.process
 	ended := process.Failed && process.To <= has.To
 	for i, f := range p.Faults {
@@ -48,10 +48,10 @@ func interruptions(p *timeline.Pass, has possession) (causes []cause) {
 			// reach into the life of the replica's next process, but f does that process no harm.
 			ended = ended || process.From <= f.From && f.From <= has.To
 		case f.Effect == fault.HalfOpen:
-			// The process finds out about each of its connections only when it next uses that connection,
-			// however much later that is. For example, c0 has a pool of two, and loses the acknowledgment
-			// of one task on each. So the fault is a separate cause for each task that the process takes.
-			if process.From <= f.From && f.From <= has.To {
+			// Each dead connection fails once. For example, c0 has a pool of two, and loses the
+			// acknowledgment of one task on each. So the fault is a separate cause for each task that the
+			// process takes, until the process must have replaced all of its connections.
+			if reaches(p, f, has) && repeatedTasks(log, process, f.From, has.needed) < limits.DeadConnections {
 				causes = append(causes, cause{fault: &p.Faults[i], client: process.Client, redelivered: has.needed})
 			}
 		case hinders(p, f) && reaches(p, f, has):
@@ -62,6 +62,20 @@ func interruptions(p *timeline.Pass, has possession) (causes []cause) {
 		causes = append(causes, cause{ended: process, client: process.Client})
 	}
 	return causes
+}
+
+// repeatedTasks counts the tasks that the process began after the time "from", and that had begun
+// again by the time "to". A task that is repeated only later does not count, because one failed
+// request may have carried the acknowledgments of a whole batch.
+func repeatedTasks(log *worklog.TaskLog, process *worklog.Process, from, to time.Duration) (n int) {
+	for _, t := range log.Tasks {
+		i := slices.IndexFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.Process == process && from < r.From })
+		next := max(i+1, t.Submissions) // the first attempt after attempt i that is a repetition
+		if i >= 0 && next < len(t.Runs) && t.Runs[next].From < to {
+			n++
+		}
+	}
+	return n
 }
 
 // hinders reports whether f can keep a process from reaching the server in time, without ending the
@@ -97,7 +111,12 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 		return false
 	}
 	from := has.From
-	if breaksConnections && !has.acknowledged {
+	switch {
+	case f.Effect == fault.HalfOpen && (mayExpire || !has.acknowledged):
+		// The process finds out about a dead connection only when it next uses that connection, however
+		// much later that is. The request that is lost may be a renewal or the acknowledgment.
+		from = has.process.From
+	case breaksConnections && !has.acknowledged:
 		// A client may notice a broken connection only when it next uses that connection. For example, a
 		// fault breaks both connections of c0. c0 reopens one to claim a task, and then sends the
 		// acknowledgment or a renewal on the other, where it is lost.
@@ -143,7 +162,7 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 		if has.To < has.From {
 			continue
 		}
-		causes[i] = interruptions(p, has)
+		causes[i] = interruptions(p, log, has)
 		if has.To-has.leased >= lease && stalled(p, has) {
 			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
 		}
@@ -153,7 +172,7 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 	// and so does each redelivery below.
 	for _, c := range log.Claims(t.ID) {
 		if runs[0].From < c.At && isPending(runs, c.At) {
-			causes = append(causes, interruptions(p, possessionFrom(p, c, runs[last].From)))
+			causes = append(causes, interruptions(p, log, possessionFrom(p, c, runs[last].From)))
 		}
 	}
 	for _, c := range redeliveries(p, log, t) {
@@ -235,7 +254,30 @@ func isolates(f timeline.Fault) bool {
 // delivery has not finished the task t by the given time.
 func mayBeDropped(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, before time.Duration) bool {
 	return slices.ContainsFunc(possibleHolders(p, log, t, before), func(has possession) bool {
-		return len(interruptions(p, has)) > 0 || stalled(p, has)
+		return len(interruptions(p, log, has)) > 0 || stalled(p, has)
+	})
+}
+
+// mayAwaitDeadConnection reports whether the task t, which is unfinished throughout s, may be held up by
+// a process that is still waiting for a reply on a half-open connection. That process must be one
+// that may have the task. It must also have begun no task since, or it has evidently recovered.
+func mayAwaitDeadConnection(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, s index.Span) bool {
+	for _, has := range possibleHolders(p, log, t, s.To) {
+		process := has.process
+		for _, f := range p.Faults {
+			hit := f.Effect == fault.HalfOpen && f.Hits(process.Client) && process.From <= f.From && f.From <= s.To
+			if hit && max(f.From, s.From) < process.To && !beganAfter(log, process, max(f.From, has.needed)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// beganAfter reports whether the process began any task after the given time.
+func beganAfter(log *worklog.TaskLog, process *worklog.Process, at time.Duration) bool {
+	return slices.ContainsFunc(log.Tasks, func(t *worklog.Task) bool {
+		return slices.ContainsFunc(t.Runs, func(r *worklog.TaskRun) bool { return r.Process == process && at < r.From })
 	})
 }
 

@@ -23,6 +23,7 @@
 package tasks
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -74,10 +75,12 @@ func excuse(s *verdict.Symptom, lacks string) {
 //     Each fault allows one more attempt; see explainedRepeats.
 //   - The server has broken its own guarantees, for example by losing a write.
 //
-// The length of the queue's lease is unknown, except that it is at most p.Period. So a long stall
-// certainly explains an attempt only if the process had the task for that long. After a shorter time,
-// the queue may be correct or not, and the symptom is marked as suspect.
+// The length of the queue's lease is unknown, except that it is at most p.Period, and at most the time
+// that a task was measured to wait after a crash. So a long stall certainly explains an attempt only if
+// the process had the task for the shorter of those times. Otherwise the queue may be correct or not,
+// and the symptom is marked as suspect.
 func runsOnce(p *timeline.Pass) {
+	longestLease := min(p.Period, cmp.Or(p.Profile.Takeover.D(), p.Period))
 	log := worklog.Tasks(p.Index.Events)
 	for _, t := range log.Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -96,7 +99,7 @@ func runsOnce(p *timeline.Pass) {
 			case p.Contract.Delivery == history.AtLeastOnce:
 				assumed = assumptions(p, log, t, s.At)
 				switch runs := t.Runs[:n+1]; {
-				case explainedRepeats(p, log, t, runs, p.Period) > excused:
+				case explainedRepeats(p, log, t, runs, longestLease) > excused:
 					excused++
 					excuse(&s, exactlyOnce)
 				case explainedRepeats(p, log, t, runs, 0) > excused:
@@ -159,8 +162,8 @@ func noneIsLost(p *timeline.Pass) {
 				excuse(&s, exactlyOnce)
 			}
 		}
-		// The task may be waiting for a replica that is itself still waiting for the server.
-		if s.Violates() && !final && p.HalfOpenDuring(index.Span{From: idleSince, To: end}) {
+		// A history cannot show whether a replica would wait for ever, or has a long read timeout.
+		if s.Violates() && !final && mayAwaitDeadConnection(p, log, t, index.Span{From: idleSince, To: end}) {
 			s.Grade = verdict.GradeWarning
 		}
 		p.Report(s, cite(p, t, end), format, t.ID, index.Text(end-t.Known), assumed)
