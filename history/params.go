@@ -77,6 +77,9 @@ type Params struct {
 	// show, for example because the subject itself cancels some calls. Such failures are then not blamed
 	// on the lock, unless they break a promise. A history without a Profile is treated in the same way.
 	UnrecordedFaults bool `json:"unrecorded_faults,omitzero"`
+	// Simulated means that the history is of a random run in simulated time, so that no stall can have
+	// gone unrecorded.
+	Simulated bool `json:"simulated,omitzero"`
 	// RequestTimeout is the timeout for one request that the clients were given. The default is TTL/6.
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every warning and every limitation a violation; see Contract.

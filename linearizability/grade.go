@@ -306,10 +306,18 @@ func tolerate(ctx context.Context, t *timeline.Timeline, rule timeline.Rule, s v
 			s.Detail += ", though perhaps too briefly to explain that"
 		}
 		return s
-	case !t.IsProbe(): // only probes are repeated, so no other run needs the field Timing
+	case t.IsProbe():
+		return mostCertain(ctx, t, rule, remaining)
+	case t.Simulated || !rule.StallProne || s.Grade != verdict.GradeViolation:
 		return remaining[0]
 	}
-	return mostCertain(ctx, t, rule, remaining)
+	// A random run is not repeated, so a symptom that needs confirmation stays undecided.
+	s = mostCertain(ctx, t, rule, remaining)
+	if s.Timing {
+		s.Undecided = true
+		s.Detail += ", but an unrecorded stall may explain that; a longer run can decide"
+	}
+	return s
 }
 
 // applyFor is like apply, but returns only the symptoms that are like s.

@@ -14,10 +14,11 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// randomHistory is like probeHistory, but returns the history of a random run.
+// randomHistory is like probeHistory, but returns the history of a simulated random run.
 func randomHistory(text string) (history.Params, history.Events) {
 	p, h := probeHistory(text)
 	p.Kind = history.KindRandom
+	p.Simulated = true
 	return p, h
 }
 
@@ -201,6 +202,73 @@ func TestRandomRunExcuses(t *testing.T) {
 		{"waiter cut off", crashes + "acquire c2 30-621; cut! c2 200-600", nil, ""},
 	} {
 		p, h := randomHistory(c.history)
+		if c.change != nil {
+			c.change(&p)
+		}
+		if got := outcome(Check(t.Context(), p, h)); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+// A stall, an outage or a fault excuses only what it can have caused.
+func TestRandomRunOnARealServer(t *testing.T) {
+	const (
+		ms       = time.Millisecond
+		expires  = "renewed deadline; acquire c0 0-1; renew c0 300-301 Background; expire c0 1300"
+		twice    = expires + "; acquire c1 3000-3001; expire c1 4000"
+		hangs    = "fixed; End=30000; acquire c0 0-1; release c0 2-"
+		rejected = "fixed; acquire c0 9000-9002 info Detail=deadlock"
+		short    = "fixed; acquire c0 9000-9001; renew c0 9003-9004 Background; crash c0 9005; acquire c1 9002-9400"
+		waits    = "fixed; acquire c0 0-1; release c0 2-3; acquire c1 1000-6000"
+		fails    = "fixed; acquire c0 0-1; release c0 2-3; acquire c0 100-101 info"
+	)
+	outage := func(client int, from, to time.Duration) func(*history.Params) {
+		return func(p *history.Params) {
+			p.Outages = []history.Interval{{Client: client, From: from * ms, To: to * ms}}
+		}
+	}
+	bounded := func(change func(*history.Params)) func(*history.Params) {
+		return func(p *history.Params) {
+			p.LivenessTTLs = 4
+			change(p)
+		}
+	}
+	for _, c := range []struct {
+		name, history string
+		change        func(*history.Params)
+		want          string
+	}{
+		{"one expiry", expires, nil, "lease-kept?"},
+		{"two expiries", twice, nil, "lease-kept?"},
+		{"three expiries", twice + "; acquire c2 6000-6001; expire c2 7000", nil, verdict.LeaseKept},
+		{"never renews", "renewed deadline; acquire c0 0-1; expire c0 1000", nil, verdict.LeaseKept},
+		{"renews another lease", "renewed deadline; acquire c0 0-1; expire c0 1000; acquire c1 2000-2001; release c1 4000-4001", nil, "lease-kept?"},
+		{"expired grant", "fixed deadline; acquire c0 0-1500; expire c0 1500", nil, "lease-kept?"},
+		{"one overlap", "renewed; acquire c0 0-1; acquire c1 2-2000", nil, overlaps},
+
+		{"hang, short stall", hangs + "; stall c-1 15000-15090", nil, verdict.CallReturns},
+		{"hang, long stall", hangs + "; stall c-1 1000-29000", nil, "call-returns?"},
+		{"hang after a fault", hangs + "; cut! c0 1-200", outage(0, 1, 400), verdict.CallReturns},
+		{"hang in an outage", hangs, outage(0, 1, 29000), ""},
+		{"hang on a slow link", hangs, func(p *history.Params) { p.RoundTrips = []time.Duration{81 * ms} }, ""},
+		{"stuck, short stall", waits + "; stall c-1 3000-3090", nil, verdict.Progress},
+		{"stuck, slow server", waits, bounded(outage(history.AllClients, 1000, 6000)), "progress?"},
+		{"stuck, one slow reply", waits, bounded(outage(history.AllClients, 1000, 1100)), verdict.Progress},
+
+		{"error, old stall", rejected + "; stall c-1 100-190", nil, verdict.CallReturns},
+		{"error, recent stall", rejected + "; stall c-1 8900-8990", nil, ""},
+		{"one error", fails, nil, "call-returns?"},
+		{"errors between grants", fails + "; acquire c1 4000-4001; release c1 4002-4003; acquire c1 4100-4101 info" +
+			"; acquire c2 8000-8001; release c2 8002-8003; acquire c2 8100-8101 info", nil, verdict.CallReturns},
+
+		{"short lease, old fault", short + "; cut! c3 10-20", nil, verdict.LeaseKept},
+		{"short lease, recent fault", short + "; cut! c0 8900-8990", nil, ""},
+		{"short lease, old clock jump", short + "; jump! c1 10-11", nil, ""},
+		{"short lease, wrong clock", short + "; skew! c1 10-9500", nil, ""},
+	} {
+		p, h := randomHistory(c.history)
+		p.Simulated = false
 		if c.change != nil {
 			c.change(&p)
 		}

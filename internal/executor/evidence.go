@@ -21,6 +21,7 @@ func (d *Driver) completeRandomRun(r *Result, locks []string) {
 	p := &r.Params
 	p.RequestTimeout = d.scenario.RequestTimeout.D()
 	p.Strict = d.scenario.Strict
+	p.Simulated = d.simulated()
 	p.Profile = d.calls.Profile()
 	// A subject that checks the results of its own calls also makes some of them fail on purpose.
 	p.UnrecordedFaults = d.subject.UsesOracle

@@ -55,6 +55,7 @@ func Fault(name string, client int) *fault.Fault {
 		"terminate!":   {Effect: fault.Terminate, Target: client},
 		"restart!":     {Effect: fault.StoreRestart, Target: fault.Store},
 		"skew!":        {Effect: fault.ClockOffset, Target: client, Amount: 1},
+		"jump!":        {Effect: fault.ClockJump, Target: client, Amount: 1},
 		"outage!":      {Effect: fault.StoreDown, Target: fault.Store},
 		"store-clock!": {Effect: fault.StoreClock, Target: fault.Store, Amount: int64(time.Hour)},
 		"lost-write!":  {Effect: fault.LostWrite, Target: fault.Store, Amount: 1},

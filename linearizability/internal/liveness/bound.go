@@ -34,10 +34,10 @@ func statedBound(p *history.Params) time.Duration {
 }
 
 // beyondBound returns the part of the wait s that lies after HealAt, and whether there is a stated
-// bound that this part exceeds. The bound is extended for timers that fire late.
+// bound that this part exceeds. The bound is extended for timers that fire late, and for a slow server.
 func beyondBound(p *timeline.Pass, s index.Span, bound time.Duration) (late index.Span, ok bool) {
 	s.From = max(s.From, p.HealAt)
-	return s, bound > 0 && p.Running(s.From, s.To) > bound+p.Index.TimerSlack
+	return s, bound > 0 && p.Running(s.From, s.To, p.SlowReplies...) > bound+p.Index.TimerSlack
 }
 
 // grantedAfterHealing returns the result for a run in which no client waited for too long. If nothing

@@ -19,7 +19,7 @@ import (
 var progressRules = []timeline.Rule{
 	{Property: verdict.Progress, Check: waiterGranted},
 	{Property: verdict.Progress, Check: workResumes},
-	{Property: verdict.NoSpuriousRefusal, Check: releaseFrees},
+	{Property: verdict.NoSpuriousRefusal, Check: releaseFrees, StallProne: true},
 	{Property: verdict.HandOff, Check: waiterWakes},
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 var terminationRules = []timeline.Rule{
-	{Property: verdict.CallReturns, Check: callReturns},
-	{Property: verdict.CallReturns, Check: callSucceeds},
+	{Property: verdict.CallReturns, Check: callReturns, StallProne: true},
+	{Property: verdict.CallReturns, Check: callSucceeds, StallProne: true},
 	{Property: verdict.CallReturns, Check: ReplicaSucceeds},
 	{Property: verdict.CallReturns, Check: requestsEnd},
 }
@@ -139,7 +139,8 @@ func loadExplainsError(p *timeline.Pass, k *index.Call) bool {
 
 // disturbed reports whether a fault may explain an error of the call k. Even a fault that ended long
 // before k may do so. For example, a fault breaks c0's connection, and c0 notices only at its next
-// call. There is no known limit on how long c0 then needs to reconnect.
+// call. There is no known limit on how long c0 then needs to reconnect. A hindrance breaks no
+// connection, so it counts only if it was recent.
 func disturbed(p *timeline.Pass, k *index.Call) bool {
 	since := time.Duration(0)
 	if g := p.Index.ByGrant[k.Grant]; g != nil {
@@ -147,7 +148,7 @@ func disturbed(p *timeline.Pass, k *index.Call) bool {
 		// grant, so ignore the faults that were over before the grant's acquire began.
 		since = g.Acquire.From
 	}
-	return p.FaultDuring(since, k.To) || p.Hindered(k.Client, since, k.To)
+	return p.FaultDuring(since, k.To) || p.Hindered(k.Client, max(since, k.From-limits.TakeoverWindow(p.Expiry)), k.To)
 }
 
 // stallExplainsError reports whether a stall may have caused the error of the call k, by making a
@@ -170,7 +171,25 @@ func stallExplainsError(p *timeline.Pass, k *index.Call) bool {
 	// Once a stall has ended a client's session with the server, any later call of that client may
 	// fail. Not every session shows in the profile, so the error itself may be the only sign of one.
 	hasSession := p.Profile.Session || kind == timeline.TimeoutError
-	return mayHaveTimedOut(p, k) || hasSession && p.StalledLong(0, k.To)
+	return mayHaveTimedOut(p, k) || hasSession && p.StalledLong(sessionExposedFrom(p, k), k.To)
+}
+
+// sessionExposedFrom returns the time from which a stall can have ended the session that the call k uses.
+// In a random run, a grant shows that its client had a session, which much earlier stalls have not
+// harmed. Otherwise one stall would explain all errors in the rest of a long run.
+func sessionExposedFrom(p *timeline.Pass, k *index.Call) (from time.Duration) {
+	if p.IsProbe() {
+		return 0
+	}
+	if g := p.Index.ByGrant[k.Grant]; g != nil {
+		return g.Acquire.From - p.Expiry
+	}
+	for _, h := range p.HoldsOf(k.Lock) {
+		if h.Client == k.Client && h.From <= k.From {
+			from = max(from, h.Acquire.From-p.Expiry)
+		}
+	}
+	return from
 }
 
 // mayHaveTimedOut reports whether stalls during the call k may have made one of its requests time

@@ -18,12 +18,12 @@ import (
 )
 
 var retentionRules = []timeline.Rule{
-	{Property: verdict.LeaseKept, Check: leaseRetained},
-	{Property: verdict.LeaseKept, Check: leaseAsDeclared},
+	{Property: verdict.LeaseKept, Check: leaseRetained, StallProne: true},
+	{Property: verdict.LeaseKept, Check: leaseAsDeclared, StallProne: true},
 	{Property: verdict.LeaseKept, Check: leaderLeaseAsDeclared},
 	{Property: verdict.LeaseKept, Check: leaseIsPermanent},
 	{Property: verdict.LeaseKept, Check: leaseEndsWithConnection},
-	{Property: verdict.Recovery, Check: grantReplicated},
+	{Property: verdict.Recovery, Check: grantReplicated, StallProne: true},
 }
 
 // leaseRetained checks that a lease is valid when it is granted, and is not lost without a reason.
@@ -110,10 +110,17 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 	// Some libraries give a lease up as soon as one request has timed out, and a short unrecorded
 	// stall can cause that. So set Timing, unless the loss came too soon for any request to time out.
 	s.Timing = at-h.Acquire.From > limits.RequestHeadroom(p.RequestTimeout)
+	// But a random run has only a few holds that outlast the ttl. If one expires, and the lock has not
+	// renewed a single lease, only a recorded stall counts as an excuse.
+	assumed := p
+	if !p.IsProbe() && h.EndOp == history.OpExpire && !showsRenewal(p) {
+		s.Timing = false
+		assumed = p.Since(index.Never)
+	}
 	switch {
-	case p.Exempts(mayHaveEnded(p, h, at), index.ExemptMayHaveExpired):
+	case p.Exempts(mayHaveEnded(assumed, h, at), index.ExemptMayHaveExpired):
 	case p.Exempts(slices.ContainsFunc(faults, explains) || hindered(p, h, at), index.ExemptDisturbed):
-	case p.Exempts(p.Stalled(max(at-p.Period, p.ExposedFrom(h)), at, limits.LongStall(p.TTL)), index.ExemptStalled):
+	case p.Exempts(assumed.Stalled(max(at-p.Period, p.ExposedFrom(h)), at, limits.LongStall(p.TTL)), index.ExemptStalled):
 	case len(faults) > 0:
 		s.Kind = verdict.LeaseDropped
 		s.Note = "lost after a brief fault"
@@ -125,6 +132,14 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		p.Report(s, []int{h.Began, h.Ended},
 			"lost the lock %s after its grant, though no fault had hit it since", index.Text(at-h.Acquire.To))
 	}
+}
+
+// showsRenewal reports whether the history has a sign that the lock renews its leases: a successful
+// renewal, or a hold that lasted for longer than its ttl.
+func showsRenewal(p *timeline.Pass) bool {
+	return slices.ContainsFunc(p.AllHolds(), func(h *index.Hold) bool {
+		return h.Grant.LastSuccess(history.OpRenew, index.Never) != nil || min(h.To, p.End)-h.From > p.TTLOf(h.Client)
+	})
 }
 
 // faultsOf returns the faults that affected the holder of h between the start of its acquire and
@@ -159,9 +174,7 @@ func leaseAsDeclared(p *timeline.Pass) {
 		}
 		// Another client got the lock early. That proves nothing about the length of the lease if a
 		// stall, or a fault other than a crash, may have cut the lease short.
-		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-			return f.Effect != fault.Crash && f.From <= next.From
-		})
+		disturbed := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool { return mayShorten(p, f, h, next.From) })
 		// A probe keeps the crashed holder down, whereas a random run starts it again.
 		if p.Exempts(!p.IsProbe() && freedByClient(p, h, next.From), index.ExemptOwnLease) {
 			continue
@@ -177,6 +190,16 @@ func leaseAsDeclared(p *timeline.Pass) {
 				index.Text(next.From-h.Acquire.To), h.Client, index.Text(ttl))
 		}
 	}
+}
+
+// mayShorten reports whether f may have ended the lease of h early, by the given time. The fault may be
+// of any client. For example, c1 has a wrong clock and takes the lease for expired, or c1 is paused in a
+// transaction for which the acquire of h has to wait. A fault that ended long before that acquire counts
+// only if it may have left a clock, or the server's data, wrong.
+func mayShorten(p *timeline.Pass, f timeline.Fault, h *index.Hold, at time.Duration) bool {
+	recent := p.WithRecovery(f).To >= h.Acquire.From-p.Expiry
+	lasting := f.Impact() == faulttable.BreaksContract || f.Impact() == faulttable.Skews && f.Effect != fault.ClockOffset
+	return f.Effect != fault.Crash && f.From <= at && (recent || lasting)
 }
 
 // leaderLeaseAsDeclared is like leaseAsDeclared, for the lease that the user has declared for an

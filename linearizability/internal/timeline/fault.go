@@ -153,14 +153,16 @@ func (t *Timeline) TimesToCheck(s index.Span) (all []time.Duration) {
 
 // Overdue checks whether a client that waited during s had to wait for too long. It returns the
 // first part of s that exceeded the time limit, or false if no part did. The caller supplies the
-// limit as a function, because the limit depends on whom the faults have hit.
+// limit as a function, because the limit depends on whom the faults have hit. The time in which the client
+// could not reach the server does not count; see obstaclesOf.
 func (p *Pass) Overdue(client int, s index.Span, limit func(limits.FaultScope) time.Duration) (late index.Span, ok bool) {
 	for _, at := range p.TimesToCheck(s) {
 		scope, healed := p.FaultScope(client, at)
 		// The wait counts only from when the faults so far had healed.
 		late = index.Span{From: max(s.From, healed), To: at}
-		disturbed := healed > at || p.Hindered(client, late.From, at)
-		if !p.Exempts(disturbed, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
+		tooLong := p.Running(late.From, at) > limit(scope)
+		excused := tooLong && p.Running(late.From, at, slices.Concat(p.obstaclesOf(client), p.SlowReplies)...) <= limit(scope)
+		if !p.Exempts(healed > at || excused, index.ExemptDisturbed) && p.Exceeds(late.From, at, limit(scope)) {
 			return late, true
 		}
 	}

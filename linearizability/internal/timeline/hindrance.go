@@ -15,6 +15,8 @@ import (
 // These conditions are outages, slow links and recorded stalls. A probe has none of them. Its links
 // are fast, and it is repeated after a stall, so a stall makes its symptom undecided. A random run is
 // not repeated, but has many cases. So it exempts the cases that a stall has hit, and judges the rest.
+//
+// Do not use Hindered for a time limit, because a short hindrance does not explain a long wait.
 func (t *Timeline) Hindered(client int, from, to time.Duration) bool {
 	return slices.ContainsFunc(t.hindrances, func(i history.Interval) bool {
 		applies := i.Client == client || i.Client == history.AllClients || client == history.AllClients
@@ -22,18 +24,37 @@ func (t *Timeline) Hindered(client int, from, to time.Duration) bool {
 	})
 }
 
-// readHindrances sets t.hindrances.
+// obstaclesOf returns the times in which an outage, a denial or a slow link may have kept the client
+// from the server. A slow link lasts for the whole run.
+func (t *Timeline) obstaclesOf(client int) (all []index.Span) {
+	for _, i := range t.obstacles {
+		if i.Client == client || i.Client == history.AllClients {
+			all = append(all, index.Span{From: i.From, To: i.To})
+		}
+	}
+	return all
+}
+
+// readHindrances sets t.obstacles, t.slowReplies and t.hindrances.
 func (t *Timeline) readHindrances() {
 	if t.IsProbe() {
 		return
 	}
-	t.hindrances = slices.Concat(t.Outages, t.Denials)
+	t.obstacles = slices.Clone(t.Denials)
+	for _, i := range t.Outages {
+		if i.Client == history.AllClients && !t.Simulated {
+			t.slowReplies = append(t.slowReplies, index.Span{From: i.From, To: i.To})
+		} else {
+			t.obstacles = append(t.obstacles, i)
+		}
+	}
 	headroom := limits.RequestHeadroom(t.RequestTimeout)
 	for client, roundTrip := range t.RoundTrips {
 		if roundTrip > headroom {
-			t.hindrances = append(t.hindrances, history.Interval{Client: client, To: index.Never})
+			t.obstacles = append(t.obstacles, history.Interval{Client: client, To: index.Never})
 		}
 	}
+	t.hindrances = slices.Concat(t.obstacles, t.Outages)
 	// Stalls count if they add up to enough to make a request time out, or to cost a lease.
 	var stalls []index.Span
 	for _, s := range t.Stalls {

@@ -74,6 +74,10 @@ type Timeline struct {
 	sessionGuessed bool
 	// hindrances are the intervals for which Hindered is true.
 	hindrances []history.Interval
+	// obstacles are the hindrances that were planned: outages, denials and slow links.
+	obstacles []history.Interval
+	// slowReplies are the outages in which a real server was slow to answer, which nobody planned.
+	slowReplies []index.Span
 	// requests has, for each client, the events that record its requests to the server. It is empty
 	// for a random run, which does not record them.
 	requests map[int][]*history.Event
@@ -293,6 +297,10 @@ type Rule struct {
 	Property string
 	// Check applies the rule, and records its symptoms and the cases that it checked in the Pass.
 	Check func(*Pass)
+	// StallProne means that a random run on a real server must allow for unrecorded stalls before it
+	// reports a violation of the rule. Such a run has so many leases and calls that a short stall is
+	// likely to hit one. A probe allows for such stalls in every rule.
+	StallProne bool
 }
 
 // A Pass is one application of a rule to a timeline, with its assumptions and its results. The
@@ -301,7 +309,7 @@ type Rule struct {
 //   - The first pass ignores all stalls.
 //   - If that finds a symptom, another pass allows for the recorded stalls, to see whether they
 //     explain the symptom.
-//   - If they do not, and the run is a probe, further passes add supposed stalls.
+//   - If they do not, further passes may add supposed stalls; see Rule.StallProne.
 //   - Other passes assume other contracts. For example, a subject declares no kind of lease, and
 //     breaks a rule. If it would pass with a fixed lease, the report suggests declaring one.
 type Pass struct {
@@ -316,6 +324,9 @@ type Pass struct {
 	Stalls []index.Span
 	// ServerStalls are the times in which this pass assumes that the server answered nobody.
 	ServerStalls []index.Span
+	// SlowReplies are the times in which this pass assumes that the server of a random run was slow.
+	// Unlike a stall of the server, they only extend the time limits of waits.
+	SlowReplies []index.Span
 
 	// Tally counts the cases that the rule has checked or exempted. A case is one chance for the
 	// rule to fail.
@@ -347,6 +358,7 @@ func (t *Timeline) Tolerantly(ctx context.Context, supposed ...index.Span) *Pass
 	}
 	p := t.Strictly(ctx).withStalls(Union(recorded), supposed)
 	p.ServerStalls = t.serverStalls
+	p.SlowReplies = t.slowReplies
 	return p
 }
 
