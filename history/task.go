@@ -50,6 +50,7 @@ type TaskProfile struct {
 	// acknowledgment was recognized.
 	AfterTask string `json:"after_task,omitempty"`
 	// Requeue has a line for each kind of request with which a replica returns the task of a crashed
-	// replica to the queue. The line ends with " -> orphan" if only the reply mentions that task.
+	// replica to the queue. The line ends with " -> orphan" if only the reply mentions that task,
+	// and with " -> nothing" if the reply is empty even when the task is returned.
 	Requeue string `json:"requeue,omitempty"`
 }

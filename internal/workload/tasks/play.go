@@ -39,7 +39,7 @@ func Play(
 	}
 	return g.Play(ctx, backends, l, replica.Hooks{
 		Classifier:   g.requests,
-		ClassOf:      g.chooseRequests(),
+		ClassOf:      g.chooseRequests(g.Secrets()),
 		Script:       g.play,
 		Line:         g.noteLine,
 		Request:      g.noteRequest,

@@ -79,7 +79,10 @@ const noReply = replica.Arrow + "no reply"
 
 // bareKind returns a kind from the profile without the remark that may have been appended to it.
 func bareKind(kind string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(kind, noReply), findsOrphan)
+	for _, remark := range []string{noReply, findsOrphan, alwaysEmpty} {
+		kind = strings.TrimSuffix(kind, remark)
+	}
+	return kind
 }
 
 // findsNothing reports whether q was refused or got an empty reply, as a poll does that finds no task.
@@ -125,9 +128,13 @@ func kindsIn(lines string) []string {
 // fault.ChosenRequests sets off the fault, and fault.AllRequests here means no particular class.
 //
 // A request is chosen if it has the kind that the probe's Point selects (see Requests). In the step
-// Claim it must also have found something, and in the step Requeue it must mention the orphan.
-func (g *group) chooseRequests() func(wire.Request) fault.Class {
-	kinds := &requestKinds{secrets: g.Secrets()}
+// Requeue it must also mention the orphan.
+//
+// In the steps Claim and Requeue, a request that has found nothing is not chosen, because its replica
+// does not go on with the step. For example, c0 and c1 both try to remove the orphan's expired claim,
+// and c0 succeeds. The reply to c1 may pass its proxy first. But only a crash of c0 can lose the task.
+func (g *group) chooseRequests(secrets *redact.Redactor) func(wire.Request) fault.Class {
+	kinds := &requestKinds{secrets: secrets}
 	at := g.probe.Point
 	all := Requests(g.probe.Profile.Work.Tasks, at.Step)
 	var filter orphanFilter
@@ -142,6 +149,7 @@ func (g *group) chooseRequests() func(wire.Request) fault.Class {
 		case at.Step == Claim && findsNothing(q):
 		case at.Step == Requeue && !inRequest && !inReply:
 			// The same kind of request may also serve other tasks, for example to acknowledge them.
+		case at.Step == Requeue && !inReply && findsNothing(q) && !strings.HasSuffix(all[at.Index-1], alwaysEmpty):
 		default:
 			return fault.ChosenRequests
 		}

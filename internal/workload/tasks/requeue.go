@@ -27,6 +27,11 @@ import (
 // request looks like any poll until the reply has come.
 const findsOrphan = replica.Arrow + "orphan"
 
+// alwaysEmpty is appended to a kind of the step Requeue if all such requests seemed to find nothing,
+// although the orphan was requeued. A script may return nil whatever it has done, for example. An empty
+// reply to such a request therefore does not show that the request was in vain.
+const alwaysEmpty = replica.Arrow + "nothing"
+
 // measureRequeue returns the value of history.TaskProfile.Requeue, given a run in which a replica
 // crashed during a task. The step consists of the requests that concern the orphan before it begins
 // again, except for those of its new claim.
@@ -45,18 +50,28 @@ func measureRequeue(crash *executor.Result) string {
 	kinds := &requestKinds{secrets: redact.FromProcess()}
 	var filter orphanFilter
 	var step []string
+	found := map[string]bool{} // the kinds of which some request has found something
 	for _, q := range crash.Requests {
 		kind := kinds.of(q)
 		inRequest, inReply := filter.mentions(q, name)
 		between := f.At < q.Sent && q.Answered > 0 && q.Answered < f.At+wait
 		claims := slices.Contains(claim, kind) && (!inRequest || !slices.Contains(ack, kind))
 		listed := slices.ContainsFunc(step, func(other string) bool { return bareKind(other) == kind })
+		if !between || kind == "" || claims || !inRequest && !inReply {
+			continue
+		}
+		found[kind] = found[kind] || inReply || !findsNothing(q)
 		switch {
-		case !between, kind == "", claims, listed:
+		case listed:
 		case inRequest:
 			step = append(step, kind)
-		case inReply:
+		default:
 			step = append(step, kind+findsOrphan)
+		}
+	}
+	for i, kind := range step {
+		if !found[bareKind(kind)] {
+			step[i] += alwaysEmpty
 		}
 	}
 	return strings.Join(step, "\n")
