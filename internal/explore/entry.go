@@ -146,23 +146,23 @@ func (x *entry) undecided() bool {
 	}
 	// A fault that did not fire gets one more try, because requests vary between runs. A second
 	// fault gets none, because the requests after a first fault vary too much.
-	if _, doubtful := x.doubt(); !doubtful && x.runs[len(x.runs)-1].Outcome.Status == executor.ProbeNotReached {
+	if _, doubtful := x.doubt(); doubtful == nil && x.runs[len(x.runs)-1].Outcome.Status == executor.ProbeNotReached {
 		return len(x.runs) == 1 && !x.probe.HasSecond()
 	}
 	return countUndecided(x.runs) < maxUndecided
 }
 
-// doubt returns the detail of an undecided violation in a run of x, unless another run has cleared
-// it up. ok is false if there is no such violation.
+// doubt returns the detail of an undecided violation, and the run of x that has it, unless another run
+// has cleared it up. The run is nil if there is no such violation.
 //
 // A violation is usually undecided because a recorded stall may explain it, but the lock may be to
 // blame all the same. Another run clears it up only if that run has no undecided violation, and got
 // at least as far. For example, a run in which the fault did not fire says nothing about what
 // followed the fault in another run. No run clears up a symptom that the checker has marked as Suspect.
-func (x *entry) doubt() (detail string, ok bool) {
+func (x *entry) doubt() (detail string, in *executor.Result) {
 	for _, doubtful := range x.runs {
 		if i := slices.IndexFunc(doubtful.Verdict.Symptoms, func(s verdict.Symptom) bool { return s.Suspect }); i >= 0 {
-			return doubtful.Verdict.Symptoms[i].Detail, true
+			return doubtful.Verdict.Symptoms[i].Detail, doubtful.Result
 		}
 		clears := func(r run) bool {
 			_, alike := r.doubt()
@@ -170,10 +170,10 @@ func (x *entry) doubt() (detail string, ok bool) {
 			return !alike && (r.counts() || bothMissed)
 		}
 		if detail, ok := doubtful.doubt(); ok && !slices.ContainsFunc(x.runs, clears) {
-			return detail, true
+			return detail, doubtful.Result
 		}
 	}
-	return "", false
+	return "", nil
 }
 
 // Result returns the run that stands for the probe, or nil. In order of preference, that is a run

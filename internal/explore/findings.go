@@ -261,7 +261,9 @@ func (e *engine) summarize() *Summary {
 		} else {
 			unrun++
 		}
-		s.Doubt = cmp.Or(s.Doubt, x.hiddenDoubt())
+		if s.Doubtful == nil {
+			s.Doubt, s.Doubtful = x.hiddenDoubt()
+		}
 	}
 	e.groups, _ = e.regroup()
 	for _, g := range e.groups {
@@ -303,20 +305,20 @@ func (e *engine) summarize() *Summary {
 	return s
 }
 
-// hiddenDoubt returns a value for Summary.Doubt: the reason why x is in doubt, although the status
-// of its result is not unknown. It returns "" for any other probe. For example, a run has a
-// violation that the baseline accepts, and a second violation that is undecided. The status shows
-// only the first, but the second must keep the verdict from being OK.
-func (x *entry) hiddenDoubt() string {
-	why, doubtful := x.doubt()
+// hiddenDoubt returns values for Summary.Doubt and Summary.Doubtful: the reason why x is in doubt,
+// although its result does not show that, and the run that raised the doubt. It returns "" and nil for
+// any other probe. For example, a run has a violation that the baseline accepts, and a second violation
+// that is undecided. The status shows only the first, but the second must keep the verdict from being OK.
+func (x *entry) hiddenDoubt() (why string, in *executor.Result) {
+	why, in = x.doubt()
 	if x.suspect != nil {
 		why = x.suspect.Outcome.Reason
-		doubtful = true
+		in = x.suspect
 	}
-	if !doubtful || x.Is(executor.ProbeUnknown) {
-		return ""
+	if in == nil || x.Is(executor.ProbeUnknown) && !doubtsOnlyWarnings(x.Result().Verdict) {
+		return "", nil
 	}
-	return x.probe.Name() + " is undecided: " + why
+	return x.probe.Name() + " is undecided: " + why, in
 }
 
 // noteSeen adds to e.Seen the harm (see workload.Harms) that runs have shown, but that does not

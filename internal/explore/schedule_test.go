@@ -205,6 +205,27 @@ func TestCleanRunDoesNotClearUpASuspectSymptom(t *testing.T) {
 	}
 }
 
+func TestSummaryKeepsTheRunThatIsInDoubt(t *testing.T) {
+	for name, later := range map[string][]verdict.Symptom{
+		"a clean run":          nil,
+		"an undecided warning": {{Kind: verdict.TaskLost, Grade: verdict.GradeWarning, Undecided: true}},
+	} {
+		e := testEngine()
+		x := e.add(script.Probe{Script: "A.acquire"})
+		first := e.resultOf(x.probe, verdict.Symptom{Kind: verdict.RanTwice, Undecided: true, Suspect: true})
+		first.Outcome.Status = executor.ProbeUnknown
+		second := e.resultOf(x.probe, later...)
+		if later != nil {
+			second.Outcome.Status = executor.ProbeUnknown
+		}
+		err := errors.Join(e.record(x, first, nil), e.record(x, second, nil))
+		s := e.summarize()
+		if got, why := s.Verdict(); err != nil || got != verdict.Unknown || s.Doubtful != first {
+			t.Errorf("before %s: %v, verdict %s (%s), run kept: %v", name, err, got, why, s.Doubtful == first)
+		}
+	}
+}
+
 func TestBaselineAcceptsNoRareRaceInAnotherCall(t *testing.T) {
 	e, two := testEngine(), verdict.Symptom{Kind: verdict.TwoHolders}
 	e.addFailure(script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release"}, Fault: fault.Fault{Effect: fault.DelayRequest}}, two)

@@ -46,9 +46,11 @@ type Summary struct {
 	Notes []string
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes showed.
 	Incomplete string
-	// Doubt, if set, names a probe that is in doubt although its status is not unknown, and gives the
+	// Doubt, if set, names a probe that is in doubt although its run in Probes hides that, and gives the
 	// reason; see entry.hiddenDoubt. The verdict cannot be OK then.
 	Doubt string
+	// Doubtful is the run that raised Doubt, or nil. Probes may have another run of the same probe.
+	Doubtful *executor.Result
 	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
 	Planned int
 	// Interrupted reports that the context of Run ended before the run did.

@@ -379,6 +379,21 @@ func TestFolderRecordsUndecidedProbe(t *testing.T) {
 	}
 }
 
+func TestFolderRecordsTheRunThatIsInDoubt(t *testing.T) {
+	s := probeSummary()
+	s.Doubtful = s.Findings[0].Run
+	s.Doubt = "a probe is undecided"
+	s.Probes = s.Probes[:1]
+	s.Findings = nil
+	dir := filepath.Join(t.TempDir(), "run")
+	if _, err := WriteFolder(dir, Section{Probes: s}); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := ReadFolder(filepath.Join(dir, "undecided")); err != nil || len(r.History) != len(s.Doubtful.History) {
+		t.Errorf("the folder lacks the history: %v", err)
+	}
+}
+
 func probePageText(t *testing.T, s *explore.Summary) string {
 	t.Helper()
 	var b strings.Builder

@@ -72,8 +72,8 @@ func (s Section) undecidedProbe() *executor.Result {
 	if s.Probes == nil {
 		return nil
 	}
-	for _, r := range s.Probes.Undecided() {
-		if len(r.History) > 0 {
+	for _, r := range append([]*executor.Result{s.Probes.Doubtful}, s.Probes.Undecided()...) {
+		if r != nil && len(r.History) > 0 {
 			return r
 		}
 	}
