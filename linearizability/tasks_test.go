@@ -92,6 +92,17 @@ func TestTasks(t *testing.T) {
 		"the server stalls a claim": {"stall! c0 5-19;" + claimed + first + "task! c1 21-24 Task=a", stalls},
 		"an earlier server stall":   {"stall! c0 2-15;" + claimed + first + "task! c1 21-24 Task=a", twice},
 
+		"a stall in a long possession": {claimed + "stall c-1 19-26; task! c0 27-30 Task=a; task! c1 32-35 Task=a", suspect},
+		"a race on a busy host":        {"stall c-1 2-40; task! c2 9-16 Task=b;" + claimed + together, suspect},
+		"a race long after a stop":     {"stall c-1 2-40; task! c2 14-16 Task=b;" + claimed + together, suspect},
+		"a stop on a busy host":        {"stall c-1 2-50;" + claimed + "task! c0 20-41 Task=a; task! c1 41-44 Task=a", stalls},
+		"a stall moves the claim":      {"cut! c0 5-12; stall c-1 12-19; task! c2 15-17 Task=b;" + claimed + first + acknowledged + second, stalls},
+
+		"reset as a partition heals": {claimed + "task! c0 20-23 Task=a; cut! c0 20-21; task! c1 21-24 Task=a", mayRepeat},
+		"claim lost in a partition":  {"cut! c0 5-22; request! c0 20 Task=a Claims; request! c0 22 Task=a Claims; request! c1 22 Task=a Claims; task! c1 22-25 Task=a; task! c0 23-26 Task=a", mayRepeat},
+		"session ends in a pause":    {"pause! c0 5-30;" + claimed + "request! c1 20 Task=a Claims; task! c1 20-23 Task=a; task! c0 30-33 Task=a", mayRepeat},
+		"a race early in a pause":    {"pause! c0 18-30;" + claimed + "request! c1 20 Task=a Claims; task! c1 20-23 Task=a; task! c0 30-33 Task=a", twice},
+
 		"a race after an outage":   {"outage! c0 10-15;" + claimed + first + "request! c1 19 Task=a Claims; task! c1 20-23 Task=a", twice},
 		"a race before a pause":    {claimed + "task! c0 20- Task=a; pause! c0 20-50; task! c1 21-24 Task=a", twice},
 		"a race before a cut":      {claimed + "task! c0 20-23 Task=a; cut! c0 20-50; task! c1 21-24 Task=a", twice},
@@ -143,6 +154,8 @@ func TestTasks(t *testing.T) {
 		"a batch on one connection":  {"half-open! c0 2-2;" + repeated(5, 4), mayRepeat},
 		"hangs in a task, half-open": {"half-open! c0 2-2; task! c0 20- Task=a; task! c1 30-33 Task=b;" + drain, "task-lost warning"},
 		"lost after the recovery":    {"half-open! c0 2-2; task! c0 20- Task=a; task! c0 30-33 Task=b;" + drain, lost},
+		"dropped on each connection": {atMostOnce + "half-open! c0 2-2;" + dropped(4) + drain, mayBeLost},
+		"dropped beyond a pool":      {atMostOnce + "half-open! c0 2-2;" + dropped(5) + drain, lost + ", " + mayBeLost},
 		"lost by a bystander":        {"half-open! c2 2-2; task! c0 20- Task=a;" + drain, lost},
 
 		"stops":           {first + "cut! c0 30-50; submit! c0 201 Task=b", stops},
@@ -254,6 +267,15 @@ func repeated(n, interval int) (script string) {
 	for i := range n {
 		at := 20 + i*interval
 		script += fmt.Sprintf("task! c0 %d-%d Task=t%d; task! c1 %d-%d Task=t%[3]d;", at, at+3, i, at+20, at+23)
+	}
+	return script
+}
+
+// dropped returns a script in which c0 leaves n tasks unfinished, and finishes another task after each.
+func dropped(n int) (script string) {
+	for i := range n {
+		at := 20 + i*10
+		script += fmt.Sprintf("task! c0 %d- Task=t%d; task! c0 %d-%d Task=u%[2]d;", at, i, at+4, at+7)
 	}
 	return script
 }

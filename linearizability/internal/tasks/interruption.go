@@ -3,7 +3,9 @@ package tasks
 // This file decides whether a fault or a stall can explain why a task ran twice or was lost.
 
 import (
+	"cmp"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
@@ -51,7 +53,7 @@ func interruptions(p *timeline.Pass, log *worklog.TaskLog, has possession) (caus
 			// Each dead connection fails once. For example, c0 has a pool of two, and loses the
 			// acknowledgment of one task on each. So the fault is a separate cause for each task that the
 			// process takes, until the process must have replaced all of its connections.
-			if reaches(p, f, has) && repeatedTasks(log, process, f.From, has.needed) < limits.DeadConnections {
+			if reaches(p, f, has) && failedConnections(log, has, f.From) < limits.DeadConnections {
 				causes = append(causes, cause{fault: &p.Faults[i], client: process.Client, redelivered: has.needed})
 			}
 		case hinders(p, f) && reaches(p, f, has):
@@ -62,6 +64,40 @@ func interruptions(p *timeline.Pass, log *worklog.TaskLog, has possession) (caus
 		causes = append(causes, cause{ended: process, client: process.Client})
 	}
 	return causes
+}
+
+// failedConnections estimates how many of a process's connections had failed between the given time and
+// the possession, from the tasks that they have cost.
+func failedConnections(log *worklog.TaskLog, has possession, from time.Duration) int {
+	repeated := repeatedTasks(log, has.process, from, has.needed)
+	if !has.began {
+		// The server may send any number of tasks into one dead connection, and none of them begins.
+		return repeated
+	}
+	return repeated + droppedTasks(log, has.process, from, has.needed)
+}
+
+// droppedTasks counts the times between "from" and "to" that the process began a task which nobody ever
+// finished, and then finished its next task. Tasks that are dropped in a row count once, because they
+// may all have used one connection.
+func droppedTasks(log *worklog.TaskLog, process *worklog.Process, from, to time.Duration) (n int) {
+	var runs []*worklog.TaskRun
+	dropped := map[*worklog.TaskRun]bool{}
+	for _, t := range log.Tasks {
+		for _, r := range t.Runs {
+			if r.Process == process && from < r.From {
+				runs = append(runs, r)
+				dropped[r] = !t.Done && len(t.Runs) == 1
+			}
+		}
+	}
+	slices.SortFunc(runs, func(a, b *worklog.TaskRun) int { return cmp.Compare(a.From, b.From) })
+	for i := 1; i < len(runs); i++ {
+		if dropped[runs[i-1]] && runs[i].To <= to {
+			n++
+		}
+	}
+	return n
 }
 
 // repeatedTasks counts the tasks that the process began after the time "from", and that had begun
@@ -98,14 +134,26 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 		return false
 	}
 	breaksConnections := f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Outage
-	if breaksConnections && f.Effect != fault.Partition && f.Overlaps(has.From, has.To) {
-		// The server may take the task back as soon as the connection closes. A partition closes none.
+	closing := f.Span
+	if f.Effect == fault.Partition {
+		// A partition closes no connection while it lasts. When it heals, the proxy resets the
+		// connections that have lost data.
+		closing.From = max(f.From, f.To-limits.StepSlack)
+	}
+	if breaksConnections && closing.Overlaps(has.From, has.To) {
+		// The server may take the task back as soon as the connection closes.
 		return true
 	}
 	// Otherwise the task is taken away only if its lease runs out, or if the process gives the task up
 	// after an error. For example, c0 claims the task and is paused, and c1 begins the task 20ms later.
 	// The pause does not explain that.
-	mayExpire := has.To-has.From > limits.EarliestTaskExpiry(p.TTL)
+	renewed := has.From
+	if (f.Effect == fault.Partition || f.Impact() == faulttable.Pauses) && has.From < f.To {
+		// The lease may be that of a session, which the process has not renewed since the fault began.
+		// For example, c0 is paused, and the server pushes it a task just before its session expires.
+		renewed = min(renewed, f.From)
+	}
+	mayExpire := has.To-renewed > limits.EarliestTaskExpiry(p.TTL)
 	mayGiveUp := !has.kept && f.Impact() != faulttable.Pauses
 	if !mayExpire && !mayGiveUp {
 		return false
@@ -137,13 +185,41 @@ func stalled(p *timeline.Pass, has possession) bool {
 	})
 }
 
+// withLongStops returns a pass like p, but only with the recorded stalls that certainly outlasted the given lease.
+//
+// A recorded stall of the host is an upper bound. On a busy host, many short delays merge into one long
+// stall, during which the replicas go on working and renewing. So only a part of a stall in which the
+// history has no event at all counts as a stop.
+func withLongStops(p *timeline.Pass, lease time.Duration) *timeline.Pass {
+	h := p.Index.Events
+	stops := slices.Clone(p.ServerStalls)
+	for _, s := range recordedStalls(p) {
+		next := sort.Search(len(h), func(i int) bool { return h[i].Time() > s.From })
+		for ; next < len(h) && h[next].Time() < s.To; next++ {
+			stops = append(stops, index.Span{From: s.From, To: h[next].Time()})
+			s.From = h[next].Time()
+		}
+		stops = append(stops, s)
+	}
+	t := *p.Timeline
+	t.Stalls = nil
+	for _, s := range stops {
+		if s.To-s.From >= lease {
+			t.Stalls = append(t.Stalls, history.Stall(s))
+		}
+	}
+	stopped := t.Tolerantly(p.Context)
+	stopped.ServerStalls = nil // the long ones are among the stops
+	return stopped
+}
+
 // explainedRepeats returns how many repetitions of the task t the faults and stalls can explain,
-// given the attempts at t so far. There must be at least two attempts. A stall counts only in a
-// possession that lasted for at least the given lease.
+// given the attempts at t so far. There must be at least two attempts. Only the stalls of the pass
+// "stalls" count as causes. That pass is p, or has fewer stalls than p.
 //
 // Each repetition needs an interrupted attempt of its own, and a cause of its own. For example, c0's
 // acknowledgment is lost, and both c1 and c2 run the task again. Only one of them is explained.
-func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun, lease time.Duration) int {
+func explainedRepeats(p, stalls *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, runs []*worklog.TaskRun) int {
 	last := len(runs) - 1
 	causes := make([][]cause, len(runs))
 	for i, r := range runs {
@@ -163,7 +239,10 @@ func explainedRepeats(p *timeline.Pass, log *worklog.TaskLog, t *worklog.Task, r
 			continue
 		}
 		causes[i] = interruptions(p, log, has)
-		if has.To-has.leased >= lease && stalled(p, has) {
+		// Stalls also lengthen a possession, so work it out again with only those that count.
+		exposed := possessionOf(stalls, log, t, r)
+		exposed.To = min(exposed.To, other)
+		if stalled(stalls, exposed) {
 			causes[i] = append(causes[i], cause{stalledFrom: has.From, client: r.Process.Client})
 		}
 	}

@@ -143,13 +143,20 @@ func gaps(p *timeline.Pass, process *worklog.Process, counts func(timeline.Fault
 			all = append(all, f.Span)
 		}
 	}
-	// Take only the recorded stalls, and only in a pass that allows for stalls. p.Stalls may also have
-	// a stall that is merely supposed. Supposing both that stall and an unseen claim before it would
-	// explain any repetition.
-	if len(p.Stalls) > 0 {
-		for _, s := range p.Timeline.Stalls {
-			all = append(all, index.Span(s))
-		}
+	// Leave out the stalls that are merely supposed. Supposing both a stall and an unseen claim before
+	// it would explain any repetition.
+	return timeline.Union(append(all, recordedStalls(p)...))
+}
+
+// recordedStalls returns the recorded stalls of the host, disjoint and in order, or nil if the pass does
+// not allow for stalls. Unlike p.Stalls, the result has no stall that is merely supposed.
+func recordedStalls(p *timeline.Pass) []index.Span {
+	if len(p.Stalls) == 0 {
+		return nil
+	}
+	var all []index.Span
+	for _, s := range p.Timeline.Stalls {
+		all = append(all, index.Span(s))
 	}
 	return timeline.Union(all)
 }

@@ -76,11 +76,12 @@ func excuse(s *verdict.Symptom, lacks string) {
 //   - The server has broken its own guarantees, for example by losing a write.
 //
 // The length of the queue's lease is unknown, except that it is at most p.Period, and at most the time
-// that a task was measured to wait after a crash. So a long stall certainly explains an attempt only if
-// the process had the task for the shorter of those times. Otherwise the queue may be correct or not,
-// and the symptom is marked as suspect.
+// that a task was measured to wait after a crash. So a stall certainly explains an attempt only if
+// everything stopped for the shorter of those times while the process had the task. After a lesser
+// stall the queue may be correct or not, and the symptom is marked as suspect.
 func runsOnce(p *timeline.Pass) {
 	longestLease := min(p.Period, cmp.Or(p.Profile.Takeover.D(), p.Period))
+	stopped := withLongStops(p, longestLease)
 	log := worklog.Tasks(p.Index.Events)
 	for _, t := range log.Tasks {
 		p.Tally.Count(index.NotExempt)
@@ -99,10 +100,10 @@ func runsOnce(p *timeline.Pass) {
 			case p.Contract.Delivery == history.AtLeastOnce:
 				assumed = assumptions(p, log, t, s.At)
 				switch runs := t.Runs[:n+1]; {
-				case explainedRepeats(p, log, t, runs, longestLease) > excused:
+				case explainedRepeats(p, stopped, log, t, runs) > excused:
 					excused++
 					excuse(&s, exactlyOnce)
-				case explainedRepeats(p, log, t, runs, 0) > excused:
+				case explainedRepeats(p, p, log, t, runs) > excused:
 					excused++
 					s.Undecided = true
 					s.Suspect = true
