@@ -37,6 +37,7 @@
 //	events.go    which lines and requests begin or end a task
 //	requests.go  the kinds of requests at which faults are aimed
 //	requeue.go   the probes that hit a task's return to the queue
+//	backlog.go   the probes that hit a replica with prefetched tasks
 //	traffic.go   adds claims (claims.go) and acknowledgments (acknowledgments.go) to the history
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
 //

@@ -50,11 +50,12 @@ func (l *load) ignored() string {
 // at all tasks, so it would be too slow to test it after every event.
 const pollInterval = 50 * time.Millisecond
 
+// The replicas are far behind if maxWaiting submitted tasks have not begun.
+const maxWaiting = 10
+
 // loadMustWait reports whether the load must submit no tasks for now, because the script has paused
 // the load or because the replicas are far behind.
 func (g *group) loadMustWait() bool {
-	// The replicas are behind if this many submitted tasks have not begun.
-	const maxWaiting = 10
 	// A task that seems to be waiting may in fact be lost. Enough lost tasks would make the replicas
 	// seem behind forever. So the load resumes once this much time has passed in which it has
 	// submitted no task, and none of its tasks has begun.

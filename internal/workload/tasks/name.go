@@ -105,6 +105,9 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		if StaysDown(*r.Scenario.Probe) {
 			cause += ", with no restart,"
 		}
+		if r.Scenario.Probe.Reaction == backlog {
+			cause += ", with a backlog,"
+		}
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 	}
 	switch delivery := r.Params.Contract.Delivery; {

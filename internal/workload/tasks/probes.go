@@ -69,6 +69,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 			probes = append(probes, probesAtTime(fault.Fault{Effect: effect}, script.Point{Step: step}, lease)...)
 		}
 	}
+	probes = append(probes, backlogProbes(p.Profile.Work.Tasks)...)
 	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
 		info := faulttable.Describe(effect)

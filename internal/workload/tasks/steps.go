@@ -41,9 +41,16 @@ func (g *group) play() {
 // finish. After a fault, it also gives each replica that is meant to run a chance to take a task. The
 // checker judges the outcome.
 func (g *group) steps() {
-	if g.probe.Script == replica.Together {
+	switch {
+	case g.probe.Reaction == backlog:
+		victim, end := g.strikeBacklog()
+		g.endure(victim, end)
+		g.Restart(victim)
+		g.awaitRecovery(victim)
+		return
+	case g.probe.Script == replica.Together:
 		g.StartHeld(func() bool { return true }, g.Replicas()...)
-	} else {
+	default:
 		g.startFirst(1)
 		g.startOthers(g.probe.Profile.Work.Every.D())
 	}
@@ -54,7 +61,11 @@ func (g *group) steps() {
 	}
 	g.Wait(timeBeforeFault(g.Params()))
 	g.WaitBySeed(g.period())
-	victim := g.disturbTask()
+	g.awaitRecovery(g.disturbTask())
+}
+
+// awaitRecovery plays the part of a script that follows the fault.
+func (g *group) awaitRecovery(victim *replica.Replica) {
 	// Leave time for the victim's claims to expire, and for another replica to begin those tasks
 	// again.
 	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))

@@ -10,10 +10,12 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -50,6 +52,9 @@ func worker(bug, address, queue string) {
 			fmt.Printf("OK\nsubmitted %s at %d\n", id, time.Now().UnixMilli())
 		}
 		time.Sleep(taskLength)
+	}
+	if bug == "prefetches" || bug == "drops-prefetched" {
+		prefetch(bug, address, queue)
 	}
 	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
 	requeue := map[string]string{"requeues": "REQUEUE", "rechecks": "RECHECK"}[bug]
@@ -95,6 +100,34 @@ func worker(bug, address, queue string) {
 			_, _ = apptest.AskWithin(time.Minute, address, "ACK", queue, id) // if this fails, the task runs again
 		}
 	}
+}
+
+// prefetch is a worker that claims up to three tasks at a time, and exits after SIGTERM.
+func prefetch(bug, address, queue string) {
+	terminated := make(chan os.Signal, 1)
+	signal.Notify(terminated, syscall.SIGTERM)
+	var claimed []string
+	for ; len(terminated) == 0; time.Sleep(taskLength / 10) {
+		for range 3 - len(claimed) {
+			reply, _ := apptest.AskWithin(time.Minute, address, "CLAIM", queue, "next")
+			if id, ok := strings.CutPrefix(reply, "+"); ok {
+				claimed = append(claimed, id)
+			}
+		}
+		if len(claimed) > 0 {
+			fmt.Println("begin", claimed[0])
+			time.Sleep(taskLength)
+			fmt.Println("end", claimed[0])
+			_, _ = apptest.AskWithin(time.Minute, address, "ACK", queue, claimed[0])
+			claimed = claimed[1:]
+		}
+	}
+	if bug == "drops-prefetched" {
+		for _, id := range claimed {
+			_, _ = apptest.AskWithin(time.Minute, address, "ACK", queue, id)
+		}
+	}
+	os.Exit(0)
 }
 
 // pretend waits until no other worker is running. It then begins tasks, and finishes none.
@@ -215,6 +248,8 @@ func TestTasksUnderFaults(t *testing.T) {
 		"depends on the others":  {"follows", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 		"finishes nothing alone": {"pretends", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
 		"hidden by the others":   {"gives-up", "", "idle/0/disconnect/long", "task/interrupted/takes-no-tasks"},
+		"prefetches":             {"prefetches", "", "backlog", ""},
+		"drops prefetched tasks": {"drops-prefetched", "", "terminate/backlog", "task/canceled/task-lost"},
 		"requeues twice":         {"requeues", "", "requeue/2/delay-request", "task/late/ran-twice"},
 		"requeues once":          {"rechecks", "", "requeue/1/delay-reply,requeue/2/delay-request", ""},
 	}, func(t *testing.T, _ string, c test) {

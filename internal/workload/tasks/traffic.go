@@ -83,6 +83,9 @@ func answeredAtOnce(requests []*request) bool {
 
 // completeHistory adds to the history of r the claims and acknowledgments that its requests show.
 func (g *group) completeHistory(r *executor.Result) error {
+	if g.probe.Reaction == backlog {
+		r.History = withoutUnqueued(r.History)
+	}
 	x := newTraffic(r.Requests, worklog.Tasks(r.History), g.Secrets())
 	kinds := kindsIn(g.probe.Profile.Work.Tasks.AfterTask)
 	r.AddEvents(slices.Concat(x.claims(), x.acknowledgments(kinds), g.requeueClaims(x)))

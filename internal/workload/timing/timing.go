@@ -278,6 +278,10 @@ func WithoutRenewal(lease time.Duration) time.Duration { return lease * 3 / 4 }
 // replica may just have missed a task.
 func NextTasks(every time.Duration) time.Duration { return 2 * every }
 
+// Prefetch is how long a replica that has begun its first task gets to claim further tasks in the
+// background. It is enough for a few requests, and ends well before a task that a fault can hit.
+const Prefetch = 25 * time.Millisecond
+
 // ---- Applications: telling a leader from replicas that take turns ----
 
 // LeaderGap is a threshold for the usual time between two units of work. A real leader is expected to
