@@ -28,7 +28,8 @@ func TestLockThatNeverRenewsMustDeclareIt(t *testing.T) {
 			l, err := open(env)
 			return neverRenews{l}, err
 		}
-		base := fixture.Default(t, tested.Name, "all")
+		// Only a hold that outlasts the ttl needs a renewal.
+		base := fixture.Default(t, tested.Name, "all").WithLongHolds()
 		base.Workload.Spread = 0 // the lock assumes that all clients have the same ttl
 		s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: 20, Subject: tested})
 		if p := property(t, s, verdict.LeaseKept); p.Verdict != want {
