@@ -83,8 +83,9 @@ func Budget(d time.Duration) Option {
 func Faults(lists ...string) Option { return func(c *config) { c.faults = lists } }
 
 // Baseline accepts the findings of probes that the file lists, one per line, so that only new ones
-// fail the test. For each new finding, the test logs the line to add. The baseline does not affect
-// the subtests with random faults.
+// fail the test. An ID alone accepts its whole finding. For each new finding, the test logs a line
+// that accepts just the failures that were seen. The baseline does not affect the subtests with
+// random faults.
 func Baseline(path string) Option { return func(c *config) { c.baseline = path } }
 
 // On runs the lock in real time on a backend, instead of in the simulator. That is the only way to

@@ -1,7 +1,6 @@
 package locktest
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
@@ -29,7 +28,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	if c.baseline != "" {
 		config.Exhaustive = true
 		var err error
-		if config.Accepted, err = explore.ReadBaseline(c.baseline); err != nil {
+		if config.Accepted, config.AcceptedFindings, err = explore.ReadBaseline(c.baseline); err != nil {
 			t.Fatalf("locktest: Baseline: %v", err)
 		}
 	}
@@ -42,7 +41,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	conclude(t, report.Section{Probes: sum})
 	for _, f := range sum.Findings {
 		if c.baseline != "" && f.Fails() {
-			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, strings.Join(f.IDs(), " "))
+			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, explore.BaselineLine(f.IDs()))
 		}
 	}
 }

@@ -1,9 +1,7 @@
 package explore
 
-// This file reads and updates baselines. A baseline is a text file that lists known findings, so
-// that only new findings fail a run. A line has the ID of a finding, followed by the IDs of any
-// other failures that are reported as part of that finding (Finding.Also). A finding is accepted
-// only if the file has all of its IDs, on whichever lines.
+// This file reads, applies and updates baselines. A baseline is a text file that lists known
+// findings, so that only new findings fail a run. baselineHeader explains its lines.
 
 import (
 	"errors"
@@ -26,8 +24,17 @@ const maxBaselineSize = 1 << 20
 
 // baselineHeader begins a new baseline file.
 const baselineHeader = `# Known findings of locksim probe, which do not fail a run.
-# A line has the ID of a finding, and those of the failures that it covers; # begins a comment.
+# A line has one of three forms, and # begins a comment:
+#   ID                 accepts the finding, with whatever failures a run lists under it
+#   ID only            accepts this failure, and no other
+#   ID covers ID2 ID3  accepts these failures, and no others
 `
+
+// The keywords of the lines that accept exactly the failures that they list.
+const (
+	keywordOnly   = "only"
+	keywordCovers = "covers"
+)
 
 // findingID matches a Finding.ID. It demands a slash, so that a file which was named as the baseline
 // by mistake is rejected.
@@ -36,37 +43,112 @@ var findingID = regexp.MustCompile(`^[\w.+-]+(/[\w.+-]*)+(:\S*)?$`)
 // swappedSuffix ends the IDs of a run with Config.Swapped.
 const swappedSuffix = ":swapped"
 
-// ReadBaseline returns the IDs in a baseline file, for Config.Accepted. Spaces and line ends separate
-// the IDs. Everything from a # to the end of its line is ignored.
-func ReadBaseline(path string) ([]string, error) {
-	_, ids, err := readBaseline(path)
-	return ids, err
+// ReadBaseline returns the IDs in a baseline file. Those on lines with a keyword are exact, and are
+// for Config.Accepted. Those that are alone on their lines are bare, and are for
+// Config.AcceptedFindings.
+func ReadBaseline(path string) (exact, bare []string, err error) {
+	_, exact, bare, err = readBaseline(path)
+	return exact, bare, err
 }
 
 // readBaseline is like ReadBaseline, but also returns the text of the file.
-func readBaseline(path string) (text string, ids []string, err error) {
+func readBaseline(path string) (text string, exact, bare []string, err error) {
 	b, err := resultfile.ReadFile(path, maxBaselineSize)
 	if err != nil {
-		return "", nil, err
+		return "", nil, nil, err
 	}
 	for i, line := range strings.Split(strings.TrimPrefix(string(b), "\uFEFF"), "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		for id := range strings.FieldsSeq(line) {
-			if !findingID.MatchString(id) {
-				return "", nil, fmt.Errorf("%s:%d: want the IDs of a finding", path, i+1)
-			}
-			ids = append(ids, id)
+		words := strings.Fields(line)
+		hasKeyword := len(words) == 2 && words[1] == keywordOnly || len(words) > 2 && words[1] == keywordCovers
+		ids := words
+		if hasKeyword {
+			ids = slices.Concat(words[:1], words[2:])
+		}
+		switch {
+		case !hasKeyword && len(ids) > 1, slices.ContainsFunc(ids, func(id string) bool { return !findingID.MatchString(id) }):
+			return "", nil, nil, fmt.Errorf(`%s:%d: want "ID", "ID only" or "ID covers ID2 ID3", with the IDs of findings`, path, i+1)
+		case hasKeyword:
+			exact = append(exact, ids...)
+		default:
+			bare = append(bare, ids...)
 		}
 	}
-	return string(b), ids, nil
+	return string(b), exact, bare, nil
+}
+
+// BaselineLine returns the line of a baseline that accepts exactly the given IDs, of which there
+// must be at least one.
+func BaselineLine(ids []string) string {
+	if len(ids) == 1 {
+		return ids[0] + " " + keywordOnly
+	}
+	return ids[0] + " " + keywordCovers + " " + strings.Join(ids[1:], " ")
+}
+
+// coveredBy returns the failures that the bare ID accepts. plain has the findings as they would be
+// reported without a baseline.
+//
+// The ID normally names a finding, and accepts all of its members. But a race may show in other
+// probes from run to run, so the ID may now be that of another member. It then accepts the finding
+// too, unless that member is a side effect with another symptom. For example, the ID of a failed
+// call does not accept the two holders that the failed call now accompanies.
+func (e *engine) coveredBy(id string, plain []*group) (covered []*failure) {
+	for _, g := range filter(plain, func(g *group) bool { return g.ids[0] == id }) {
+		covered = append(covered, g.members...)
+	}
+	if len(covered) > 0 {
+		return covered
+	}
+	for _, g := range plain {
+		if i := slices.IndexFunc(g.members, func(f *failure) bool { return e.baselineID(f) == id }); i >= 0 {
+			listed := g.members[i].symptom
+			return filter(g.members, func(f *failure) bool { return sameSymptom(listed, g.symptom) || sameSymptom(listed, f.symptom) })
+		}
+	}
+	return nil
+}
+
+// awaitsBareID reports whether g may yet become part of a finding with a bare ID that no probe has
+// shown so far. Any probe may show that ID. It must name the symptom of g, or a symptom of which g
+// may be a side effect; see group.accompanies.
+func (e *engine) awaitsBareID(g *group) bool {
+	kinds := []verdict.SymptomKind{g.symptom.Kind}
+	if mayBeSideEffect(g.symptom) {
+		for _, f := range g.entry.failures {
+			kinds = append(kinds, f.symptom.Kind)
+		}
+	}
+	if g.symptom.Kind == verdict.ShortLease {
+		kinds = append(kinds, verdict.TwoHolders)
+	}
+	return slices.ContainsFunc(e.AcceptedFindings, func(id string) bool {
+		ofThisRun := strings.HasSuffix(id, swappedSuffix) == e.Swapped
+		related := slices.ContainsFunc(kinds, func(k verdict.SymptomKind) bool { return namesSymptom(id, k) })
+		return ofThisRun && related && !slices.ContainsFunc(e.failures, func(f *failure) bool { return e.baselineID(f) == id })
+	})
+}
+
+// namesSymptom reports whether id is the ID of a failure with the given kind of symptom.
+func namesSymptom(id string, kind verdict.SymptomKind) bool {
+	name, _, _ := strings.Cut(id, ":")
+	return strings.HasSuffix(name, "/"+string(kind))
+}
+
+// baselineID returns the ID of f as reports and baselines have it.
+func (e *engine) baselineID(f *failure) string {
+	if e.Swapped {
+		return e.id(f) + swappedSuffix
+	}
+	return e.id(f)
 }
 
 // UpdateBaseline makes a baseline file accept the confirmed violations of s, and marks them as
-// accepted. For each of them, it appends a line with the IDs that the file lacks, if any. It
-// returns the first ID of each new line. It creates the file if necessary. It never removes a line,
+// accepted. For each of them, it appends a line with exactly the IDs that the file lacks, if any.
+// It returns the first ID of each new line. It creates the file if necessary. It never removes a line,
 // because a finding that depends on timing need not show in every run.
 func UpdateBaseline(path string, s *Summary) (added []string, err error) {
-	text, known, err := readBaseline(path)
+	text, known, _, err := readBaseline(path)
 	perm := fs.FileMode(0o644)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = baselineHeader
@@ -81,10 +163,10 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	}
 	for _, f := range s.Findings {
 		missing := filter(f.IDs(), func(id string) bool { return !slices.Contains(known, id) })
-		if f.Grade == verdict.GradeViolation && !f.Unconfirmed && len(missing) > 0 {
+		if f.Fails() && len(missing) > 0 {
 			added = append(added, missing[0])
 			known = append(known, missing...)
-			text += strings.Join(missing, " ") + "  # " + humanize.Line(f.Title) + "\n"
+			text += BaselineLine(missing) + "  # " + humanize.Line(f.Title) + "\n"
 		}
 	}
 	if err := statefile.Replace(path, []byte(text), perm); err != nil {
@@ -97,11 +179,11 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 	return added, nil
 }
 
-// NoteStale adds a note that lists the IDs in c.Accepted that no finding has, unless only some of
+// NoteStale adds a note that lists the IDs in the baseline that no finding has, unless only some of
 // the probes were run. It adds another note for each line of the baseline that has only the kind of
 // a failing finding, and not its whole ID.
 func (s *Summary) NoteStale(c Config) {
-	stale := slices.DeleteFunc(slices.Clone(c.Accepted), func(id string) bool {
+	stale := slices.DeleteFunc(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
 		// stale.
 		ofOtherRun := s.Scenario.OtherSubject != "" && strings.HasSuffix(id, swappedSuffix) != c.Swapped

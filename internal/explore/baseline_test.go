@@ -22,7 +22,7 @@ func writeBaseline(t *testing.T, text string) string {
 }
 
 func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
-	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known"
+	const before = "\uFEFF# ours\r\n\n a/gone # see issue 7\na/known only"
 	path := writeBaseline(t, before)
 	s := &explore.Summary{Findings: []finding.Finding{
 		{ID: "a/new", Also: []string{"a/known", "b/new"}, Title: "Two\nlines"}, {ID: "a/known", Accepted: true}, {ID: "a/limit", Grade: verdict.GradeLimitation},
@@ -34,16 +34,17 @@ func TestBaselineUpdateKeepsLinesAndAddsViolations(t *testing.T) {
 	if !s.Findings[0].Accepted || !s.Findings[1].Accepted || s.Findings[2].Accepted {
 		t.Errorf("findings: %+v", s.Findings)
 	}
-	if b, _ := os.ReadFile(path); string(b) != before+"\na/new b/new  # Two lines\n" {
+	if b, _ := os.ReadFile(path); string(b) != before+"\na/new covers b/new  # Two lines\n" {
 		t.Errorf("the file has %q", b)
 	}
-	if ids, err := explore.ReadBaseline(path); err != nil || !slices.Equal(ids, []string{"a/gone", "a/known", "a/new", "b/new"}) {
-		t.Errorf("read %q, %v", ids, err)
+	exact, bare, err := explore.ReadBaseline(path)
+	if err != nil || !slices.Equal(exact, []string{"a/known", "a/new", "b/new"}) || !slices.Equal(bare, []string{"a/gone"}) {
+		t.Errorf("read %q and %q, %v", exact, bare, err)
 	}
 }
 
 func TestBaselineRejectsOtherFiles(t *testing.T) {
-	for _, text := range []string{"a/b\nimport redis\n", "a/b\na/b word\n", "#\nword\n"} {
+	for _, text := range []string{"a/b\nimport redis\n", "a/b\na/b word\n", "#\nword\n", "\na/b a/c", "\na/b covers", "\na/b only a/c"} {
 		path := writeBaseline(t, text)
 		if _, err := explore.UpdateBaseline(path, &explore.Summary{}); err == nil || !strings.Contains(err.Error(), "known.txt:2:") {
 			t.Errorf("%q: got %v, want an error for line 2", text, err)

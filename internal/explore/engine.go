@@ -24,14 +24,17 @@ type Config struct {
 	Remote Remote
 	// Strict makes every limitation and warning a violation.
 	Strict bool
-	// Accepted lists the IDs of known findings, usually from a baseline. They do not fail the run.
+	// Accepted lists the IDs of known failures, usually from a baseline. They do not fail the run.
 	Accepted []string
+	// AcceptedFindings lists bare IDs. Each accepts the whole finding that a run without a baseline
+	// would report with that ID.
+	AcceptedFindings []string
 	// Swapped marks the second run of two subjects, in which the subjects have changed places. The
 	// IDs of its findings end in ":swapped", so that a known bug of one subject does not hide the
 	// same bug in the other.
 	Swapped bool
 	// Exhaustive runs every probe to its end, as a baseline needs. Otherwise a probe is skipped if it
-	// contains a script that is already known to give two holders. Accepted implies Exhaustive.
+	// contains a script that is already known to give two holders. Accepted IDs imply Exhaustive.
 	Exhaustive bool
 	// Budget is how long the run may take. Any time that the default probes leave is spent on longer
 	// scripts and more continuations. The default probes all run, even if they take longer.
@@ -39,9 +42,9 @@ type Config struct {
 	// Only, if set, selects probes. An element selects the probe with that name. If there is none,
 	// it selects the probes whose names begin with it, or whose fault or reaction has that name.
 	Only []string
-	// FailFast ends the run at the first confirmed violation that Accepted does not list.
+	// FailFast ends the run at the first confirmed violation that is not accepted.
 	FailFast bool
-	// Found, if set, is called with each confirmed violation that Accepted does not list, as soon as
+	// Found, if set, is called with each confirmed violation that is not accepted, as soon as
 	// that has been shrunk. If a later probe shrinks it further, a note of the summary says so.
 	// Found is called on the goroutine of Run.
 	Found func(finding.Finding)
@@ -62,7 +65,10 @@ type Progress struct {
 	Violations int
 }
 
-func (c Config) exhaustive() bool { return c.Exhaustive || len(c.Accepted) > 0 }
+func (c Config) exhaustive() bool { return c.Exhaustive || c.accepts() }
+
+// accepts reports whether c accepts any IDs.
+func (c Config) accepts() bool { return len(c.Accepted) > 0 || len(c.AcceptedFindings) > 0 }
 
 // An engine is the state of one call of Run. Only the goroutine of Run uses it. The workload sees it
 // as a workload.Explorer, whose exported methods are documented there.

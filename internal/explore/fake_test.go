@@ -134,7 +134,7 @@ func updateBaseline(t *testing.T, s *explore.Summary) (lines, ids []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ids, err = explore.ReadBaseline(path); err != nil {
+	if ids, _, err = explore.ReadBaseline(path); err != nil {
 		t.Fatal(err)
 	}
 	return lines, ids
@@ -181,6 +181,23 @@ func TestStrictAndItsBaselineHideNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOneIDAcceptsAFindingOfAnApplication(t *testing.T) {
+	q := fakeQueue{runs: map[int][]string{0: {runsThrice}, 1: {runsThrice}, 2: {runsThrice}, 3: {runsThrice}}}
+	s := q.explore(t.Context(), t, scenario.BackendSim, explore.Config{Exhaustive: true})
+	i := slices.IndexFunc(s.Findings, func(f finding.Finding) bool { return f.Fails() && len(f.Also) > 0 })
+	if i < 0 {
+		t.Fatalf("no finding covers several failures: %+v", s.Findings)
+	}
+	known := s.Findings[i]
+	for _, id := range known.IDs() {
+		for _, f := range q.explore(t.Context(), t, scenario.BackendSim, explore.Config{AcceptedFindings: []string{id}}).Findings {
+			if f.Accepted != slices.Contains(known.IDs(), f.ID) {
+				t.Errorf("with %s, %s is accepted: %t", id, f.ID, f.Accepted)
+			}
+		}
+	}
 }
 
 func TestStrictFindingReplaysStrictly(t *testing.T) {

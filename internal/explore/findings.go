@@ -26,6 +26,21 @@ import (
 // group (group.failure), and the next that may confirm an unconfirmed group. It includes those of the
 // groups that are then merged into another as side effects, or are left out as unconfirmed warnings.
 func (e *engine) regroup() (groups []*group, examined []*failure) {
+	var covered []*failure
+	if len(e.AcceptedFindings) > 0 {
+		// A bare ID stands for a finding of a run without a baseline. Such a run also repeats the
+		// probes that decide which failures belong to that finding.
+		groups, examined = e.groupFailures(nil, nil)
+		for _, id := range e.AcceptedFindings {
+			covered = append(covered, e.coveredBy(id, groups)...)
+		}
+	}
+	groups, more := e.groupFailures(e.Accepted, covered)
+	return groups, append(examined, more...)
+}
+
+// groupFailures is like regroup, but accepts only the exact IDs and the covered failures.
+func (e *engine) groupFailures(exact []string, covered []*failure) (groups []*group, examined []*failure) {
 	for _, f := range e.failures {
 		groups = append(groups, &group{failure: f, members: []*failure{f}})
 	}
@@ -36,12 +51,9 @@ func (e *engine) regroup() (groups []*group, examined []*failure) {
 		return slices.ContainsFunc(g.members, func(f *failure) bool { return f.entry.Selected() })
 	})
 	for _, g := range groups {
-		id := e.id(g.failure)
-		if e.Swapped {
-			id += swappedSuffix
-		}
+		id := e.baselineID(g.failure)
 		g.ids = []string{id}
-		g.accepted = e.grave(g.symptom) && slices.Contains(e.Accepted, id)
+		g.accepted = e.grave(g.symptom) && (slices.Contains(exact, id) || slices.Contains(covered, g.failure))
 	}
 	// A group is merged only into an earlier one. So put the groups last whose failure did not recur.
 	// A finding is then named after a failure that can be reproduced, if it has one. Apart from that,
@@ -159,7 +171,12 @@ func (e *engine) describeGroup(g *group) finding.Finding {
 	f := describeSymptom(g.run(), g.symptom)
 	f.Kind = g.mechanism.Kind()
 	f.ID = g.ids[0]
-	f.Also = distinct(g.ids)[1:]
+	// A bare ID may belong to a member that has no ID of its own in this run. List that ID too, because
+	// it is not stale.
+	bare := filter(e.AcceptedFindings, func(id string) bool {
+		return g.accepted && slices.ContainsFunc(g.members, func(m *failure) bool { return e.baselineID(m) == id })
+	})
+	f.Also = distinct(slices.Concat(g.ids, bare))[1:]
 	f.Accepted = g.accepted
 	f.Shown = len(g.sightings)
 	f.Runs = len(g.runs())

@@ -95,11 +95,6 @@ func baselineOf(s *Summary) (ids []string) {
 	return ids
 }
 
-func namesSymptom(id string, kind verdict.SymptomKind) bool {
-	name, _, _ := strings.Cut(id, ":")
-	return strings.HasSuffix(name, "/"+string(kind))
-}
-
 func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := summaryOf(drawEntries(t), nil)
@@ -115,6 +110,26 @@ func TestGroupingNamesEverySymptomAtItsGrade(t *testing.T) {
 				}) {
 					t.Fatalf("no finding has the %s %s of %s", symptom.Grade, symptom.Kind, r.Scenario.Probe.Name())
 				}
+			}
+		}
+	})
+}
+
+// A bare ID accepts its finding, and hides no other.
+func TestBareIDAcceptsExactlyItsFinding(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		entries := drawEntries(t)
+		plain := summaryOf(entries, nil).Findings
+		for _, known := range plain {
+			e := testEngine()
+			e.AcceptedFindings = []string{known.ID}
+			for _, x := range entries {
+				e.Adopt(x.Result())
+			}
+			failing := filter(e.summarize().Findings, finding.Finding.Fails)
+			want := filter(plain, func(f finding.Finding) bool { return f.Fails() && f.ID != known.ID })
+			if !slices.EqualFunc(failing, want, func(a, b finding.Finding) bool { return a.ID == b.ID }) {
+				t.Fatalf("with %s, %d findings fail, want %d", known.ID, len(failing), len(want))
 			}
 		}
 	})

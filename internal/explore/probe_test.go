@@ -443,6 +443,13 @@ func kinds(f finding.Finding) (all []string) {
 	return all
 }
 
+// withBareIDs returns c with bare IDs in place of its exact ones.
+func withBareIDs(c explore.Config) explore.Config {
+	c.AcceptedFindings = c.Accepted
+	c.Accepted = nil
+	return c
+}
+
 // All these bugs are of the kind release/late/two-holders.
 func TestBaselineAcceptsOnlyItsOwnBug(t *testing.T) {
 	toys := []toy{{readThenRemove: true}, {releaseAnyLease: true}, {ownerIsClient: true}}
@@ -522,6 +529,17 @@ func TestOneBugHasOneID(t *testing.T) {
 	}
 }
 
+func TestOneIDAcceptsAFindingOfALibrary(t *testing.T) {
+	lock := toy{readThenRemove: true}
+	c := explore.Config{Only: []string{"release/2/delay-request"}, Exhaustive: true}
+	known := run(t, lock.subject(), watchable, c).Findings[0]
+	if len(known.Also) == 0 {
+		t.Fatalf("%s covers no other failure", known.ID)
+	}
+	c.AcceptedFindings = []string{known.ID}
+	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
+}
+
 // Only a probe with two faults shows the second bug.
 func TestBaselineAcceptsNoFollowUpOfAnotherCall(t *testing.T) {
 	known := toy{renews: true, readThenRemove: true}
@@ -529,6 +547,7 @@ func TestBaselineAcceptsNoFollowUpOfAnotherCall(t *testing.T) {
 	c.Accepted = baselineOf(t, run(t, known.subject(), watchable, c))
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.wallClock = true
+	wantVerdict(t, run(t, known.subject(), watchable, withBareIDs(c)), verdict.Violation)
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.Violation)
 }
 
@@ -579,6 +598,7 @@ func TestBaselineOfAFaultlessFindingAcceptsNoRace(t *testing.T) {
 	}
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.OK)
 	known.readThenRemove = true
+	wantVerdict(t, run(t, known.subject(), watchable, withBareIDs(c)), verdict.Violation)
 	wantVerdict(t, run(t, known.subject(), watchable, c), verdict.Violation)
 }
 
@@ -590,7 +610,7 @@ func TestFailingCallHidesNoTwoHolders(t *testing.T) {
 	}
 	wantVerdict(t, run(t, lock.subject(), watchable, c), verdict.OK)
 	lock.freesAfterFailure = true
-	for _, c := range []explore.Config{c, allOr(c.Only...)} {
+	for _, c := range []explore.Config{c, withBareIDs(c), allOr(c.Only...)} {
 		s := run(t, lock.subject(), watchable, c)
 		if f := s.Findings[0]; !f.Fails() || f.Symptom.Kind != verdict.TwoHolders {
 			t.Errorf("with the baseline %q, found %q", c.Accepted, ids(s, false))

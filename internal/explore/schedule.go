@@ -290,17 +290,19 @@ func (e *engine) examine(f *failure) {
 //
 // It must also be as small as it is likely to get: its parts have run, and so have the simpler
 // probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run,
-// because g may yet become part of a finding that the baseline accepts.
+// because g may yet become part of a finding that the baseline accepts. With bare IDs, so must
+// the probes that have failed, because their repetitions decide which failures form a finding.
 func (e *engine) isNews(g *group) bool {
-	if !e.grave(g.symptom) || g.accepted || !g.confirmed {
+	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
 		return false
 	}
 	if slices.ContainsFunc(g.members, func(f *failure) bool { return e.announced[f] != "" }) {
 		return false
 	}
 	return !slices.ContainsFunc(e.entries, func(x *entry) bool {
-		if len(e.Accepted) > 0 {
-			return x.job != nil && x.simplerThan(g.entry)
+		if e.accepts() {
+			regroups := len(e.AcceptedFindings) > 0 && len(x.failures) > 0
+			return x.job != nil && (x.simplerThan(g.entry) || regroups)
 		}
 		if !x.Pending() {
 			return false

@@ -266,6 +266,27 @@ func TestFailFastWaitsForTheProbeThatTheBaselineNames(t *testing.T) {
 	}
 }
 
+func TestFailFastWaitsOnlyForABareIDThatMayCoverTheFailure(t *testing.T) {
+	two := verdict.Symptom{Kind: verdict.TwoHolders}
+	for id, want := range map[string]error{"A.acquire+pass/no-fault/two-holders": nil, "A.acquire+pass/no-fault/stuck": errFailFast} {
+		e := testEngine()
+		e.FailFast = true
+		e.AcceptedFindings = []string{id}
+		short := e.add(script.Probe{Script: "A.acquire"})
+		long := e.add(script.Probe{Script: "A.acquire+pass"})
+		e.Start()
+		var err error
+		for _, x := range []*entry{short, short, long} {
+			if err == nil {
+				err = errors.Join(e.record(x, e.resultOf(x.probe, two), nil), e.review())
+			}
+		}
+		if !errors.Is(err, want) || e.groups[0].accepted != (want == nil) {
+			t.Errorf("with %s: error %v, accepted %t", id, err, e.groups[0].accepted)
+		}
+	}
+}
+
 // A run may end before it tries to inject its fault, for example because a replica starts slowly.
 func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 	for want, symptoms := range map[verdict.Status][]verdict.Symptom{verdict.OK: nil, verdict.Unknown: {{Kind: verdict.LateWork, Undecided: true}}} {

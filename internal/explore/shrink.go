@@ -24,7 +24,7 @@ type group struct {
 	members []*failure
 	// ids are the ID of the group, and those of the groups that were merged into it.
 	ids []string
-	// accepted reports that the baseline lists all of the ids.
+	// accepted reports that the baseline accepts all of the members.
 	accepted bool
 	// confirmed reports that the symptom is taken to be real, and not due to an unrecorded stall; see
 	// engine.confirm.
@@ -44,7 +44,7 @@ func (g *group) absorb(other *group) {
 // Failures are shrunk twice. Each group that remains by the cautious rule dropsTo gets an ID. Each
 // group that then remains by the bolder rule simplifiesTo is a finding, and keeps the IDs of all
 // groups in it. So a guess that two failures have the same cause shortens the report, but never
-// makes a baseline accept a failure that it does not list.
+// makes an exact line of a baseline accept a failure that it does not list.
 func shrink(groups []*group, shrinksTo func(*failure, *group) bool) (remaining []*group) {
 	for _, g := range groups {
 		i := slices.IndexFunc(remaining, func(to *group) bool { return g.accepted == to.accepted && shrinksTo(g.failure, to) })

@@ -466,12 +466,12 @@ func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
 	}
 }
 
-func TestTerminalShowsTheWholeLineOfTheBaseline(t *testing.T) {
+func TestTerminalShowsOneIDForAFinding(t *testing.T) {
 	s := probeSummary()
 	f := &s.Findings[0]
 	f.Also = []string{"acquire/late/two-holders", "hold/late/two-holders"}
-	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "id "+strings.Join(f.IDs(), " ")+"\n") {
-		t.Errorf("want the IDs %q:\n%s", f.IDs(), text)
+	if text := terminalText(t, TerminalOptions{}, Section{Probes: s}); !strings.Contains(text, "id "+f.ID+"\n") {
+		t.Errorf("want only the ID %s:\n%s", f.ID, text)
 	}
 }
 

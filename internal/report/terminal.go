@@ -127,7 +127,7 @@ func (t *terminal) finding(e *entry, withStory bool) {
 	}
 	t.wrapped(indent, append(e.remarks(), e.Advice, e.Evidence())...)
 	if withStory || e.Fails() {
-		t.unwrapped(indent+"id ", strings.Join(e.IDs(), " "))
+		t.unwrapped(indent+"id ", e.ID)
 		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
 	t.unwrapped(indent+"replay: ", e.Replay)

@@ -160,7 +160,7 @@ func ByFault(p script.Probe, s verdict.Symptom) Mechanism {
 // Grouping says how a workload's failures are grouped into findings. Its rules apply only to bugs.
 // Here "bug" means a violation that the subject could not avoid by declaring another contract.
 type Grouping struct {
-	// IDPerProbe gives a bug an ID for each probe that shows it, and a baseline must list them all.
+	// IDPerProbe gives a bug an ID for each probe that shows it, and an exact line of a baseline lists them all.
 	// Without it, the ID of the simplest probe stands for all probes that show the same mechanism.
 	// The report has one finding either way.
 	//
@@ -171,7 +171,7 @@ type Grouping struct {
 	// SameCause reports whether two bugs with the same symptom probably have the same cause. Its two
 	// parameters are the mechanisms of the bugs, and the second belongs to the bug with the simpler
 	// probe. If the result is true, the report lists the first bug under the finding of the second.
-	// A baseline must still list both bugs. SameCause must not be nil.
+	// An exact line of a baseline must still list both bugs. SameCause must not be nil.
 	SameCause func(m, simpler Mechanism) bool
 	// ByMechanismAlone makes package explore compare two bugs only with SameCause. If it is false,
 	// package explore also compares their probes. For example, if one probe shows a bug without any

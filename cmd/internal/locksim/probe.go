@@ -63,7 +63,8 @@ With --subject given twice, the clients alternate between the two, as in a
 rolling upgrade. All probes then run twice, so that faults hit each subject.
 
 A baseline lists known findings, one per line, so that only new ones fail the
-run. --update-baseline writes each ID, followed by the failures it covers.
+run. An ID alone accepts its whole finding. --update-baseline writes "ID only"
+or "ID covers ID2 ID3", which accept just the failures that were seen.
 
 ` + lookup.ApplicationHelp,
 		Example: `  locksim probe --subject natslock
@@ -123,7 +124,7 @@ func (f *probeFlags) config() (c explore.Config, err error) {
 	if f.baseline == "" {
 		return c, nil
 	}
-	switch c.Accepted, err = explore.ReadBaseline(f.baseline); {
+	switch c.Accepted, c.AcceptedFindings, err = explore.ReadBaseline(f.baseline); {
 	case errors.Is(err, fs.ErrNotExist) && !f.updateBaseline:
 		return c, fmt.Errorf("--baseline: %w\nlocksim probe --update-baseline creates it", err)
 	case errors.Is(err, fs.ErrNotExist):

@@ -21,7 +21,7 @@ type Finding struct {
 	// "release/late/two-holders".
 	Kind string
 	// Also lists the IDs of other failures that are taken to have the same cause. They follow ID on the
-	// finding's line in a baseline.
+	// line that updating a baseline writes.
 	Also []string
 	// Title describes the finding in one line.
 	Title string
@@ -54,7 +54,7 @@ type Finding struct {
 	// Unconfirmed reports that the symptom may not be the lock's fault. Either an unrecorded stall
 	// could explain it and it has not recurred, or the checker could not decide it.
 	Unconfirmed bool
-	// Accepted reports that the baseline lists all of the finding's IDs.
+	// Accepted reports that the baseline accepts all of the finding's failures.
 	Accepted bool
 }
 
@@ -63,7 +63,7 @@ func (f Finding) Fails() bool {
 	return f.Grade == verdict.GradeViolation && !f.Accepted && !f.Unconfirmed
 }
 
-// IDs returns ID and Also, which make up the line with which a baseline accepts the finding.
+// IDs returns ID and Also, which an exact line of a baseline lists for the finding.
 func (f Finding) IDs() []string { return append([]string{f.ID}, f.Also...) }
 
 // Cited returns the indexes in Run.History of the events that the checker cites, in ascending order.
