@@ -54,7 +54,7 @@ func TestRestartedClientMayRemoveItsRecord(t *testing.T) {
 	}
 	base := fixture.Default(t, tested.Name, "none")
 	base.Workload.Spread = 0 // the lock assumes that all clients have the same ttl
-	base.Workload.Close = 0 // a close opens the lock again, while a lease may be in use
+	base.Workload.Close = 0  // a close opens the lock again, while a lease may be in use
 	base.Workload.Die = 500
 	s := campaign(t, search.Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: 20, Subject: tested})
 	if p := property(t, s, verdict.LeaseKept); p.Verdict != verdict.OK {
