@@ -137,7 +137,7 @@ func TestStoreCountsOnlyRequestsSinceInject(t *testing.T) {
 		join()
 		want := wire.Request{
 			Op: "Wait", Text: "Wait k", Reply: "revision " + string(revision) + ": v",
-			Sent: 1, Delivered: 1, Answered: 1 + time.Second, Fault: fault.DelayReply,
+			Sent: 1, Delivered: 1, Replied: 1, Answered: 1 + time.Second, Fault: fault.DelayReply,
 		}
 		if diff := cmp.Diff(want, r.requests.Get(4), cmpopts.IgnoreUnexported(want)); diff != "" {
 			t.Error(diff)
