@@ -114,8 +114,8 @@ func TestObserveCountsKilledOrphans(t *testing.T) {
 
 func TestObserveInterruptsAtTheLimit(t *testing.T) {
 	m, err := observe(t.Context(), exec.Command("sleep", "600"), 0, time.Millisecond, io.Discard)
-	if r := (result{measurement: m}); err != nil || !r.reachedLimit() || m.Status != -1 {
-		t.Errorf("got %+v and %v, want a run that a signal ended at its limit", m, err)
+	if r := (result{measurement: m}); err != nil || !r.reachedLimit() || m.Status != 130 {
+		t.Errorf("got %+v and %v, want a run that SIGINT ended at its limit", m, err)
 	}
 }
 

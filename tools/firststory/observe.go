@@ -27,7 +27,7 @@ const (
 type measurement struct {
 	Story  time.Duration `json:"story_ns,omitempty"` // 0 if no story was printed
 	Exit   time.Duration `json:"exit_ns"`
-	Status int           `json:"status"` // -1 if a signal ended the command
+	Status int           `json:"status"` // as a shell would report it
 	CPU    time.Duration `json:"cpu_ns"`
 	Limit  time.Duration `json:"limit_ns"`
 	Load   float64       `json:"load"`
@@ -111,9 +111,17 @@ func waitFor(pid int) (status int, cpu time.Duration, err error) {
 		}
 		cpu += cpuTime(usage)
 		if exited == pid {
-			return state.ExitStatus(), cpu, nil
+			return exitStatus(state), cpu, nil
 		}
 	}
+}
+
+// exitStatus returns the status that a shell would report, which is 128 plus the number of a fatal signal.
+func exitStatus(state unix.WaitStatus) int {
+	if state.Signaled() {
+		return 128 + int(state.Signal())
+	}
+	return state.ExitStatus()
 }
 
 // waitForOrphans waits until this process has no children, and returns their CPU time.
