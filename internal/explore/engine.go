@@ -105,6 +105,10 @@ type tally struct {
 	// samples are the runs that were played outside the plan, for example to measure the subject. A
 	// run leaves this list when it is adopted into the plan; see outside.go.
 	samples []sample
+	// previews counts the previews that were queued.
+	previews int
+	// started is set once the plan has started, and the profile is therefore complete.
+	started bool
 	// failures are the failures of all probes, in the order in which they showed.
 	failures []*failure
 	// groups are the findings.
@@ -184,7 +188,7 @@ func (e *engine) Reset() (accusing []*executor.Result) {
 	e.player.StopIdle()
 	e.samples = filter(e.samples, func(s sample) bool { return workload.Accuses(s.Result) })
 	for _, s := range e.samples {
-		if s.err == nil {
+		if s.err == nil && !s.preview {
 			accusing = append(accusing, s.Result)
 		}
 	}
@@ -245,7 +249,11 @@ func (e *engine) playFunc(s scenario.Scenario, a workload.Assignment) func(conte
 
 // newJob returns a job that plays a with the present profile, and passes its results to done.
 func (e *engine) newJob(a workload.Assignment, done func(*executor.Result, error) error) *job {
-	s := e.scenarioOf(a.Probe)
+	return e.newJobOf(e.scenarioOf(a.Probe), a, done)
+}
+
+// newJobOf is like newJob, but the job plays the scenario s, whose probe may have any profile.
+func (e *engine) newJobOf(s scenario.Scenario, a workload.Assignment, done func(*executor.Result, error) error) *job {
 	return &job{
 		Assignment: a,
 		limit:      e.player.limit(s, a),

@@ -75,6 +75,9 @@ type run struct {
 	// overloaded is set if the host was overloaded during the run. The overload alone may cause
 	// timeouts, so such a run does not count as the recurrence of a symptom that depends on timing.
 	overloaded bool
+	// assumed is set if the verdict rests on a profile that was assumed, and not measured. A symptom of such
+	// a run counts only once another run has shown it too.
+	assumed bool
 }
 
 func isUndecided(s verdict.Symptom) bool { return s.Undecided }
@@ -120,7 +123,7 @@ func (x *entry) add(r run) []*failure {
 			i = len(x.failures)
 			x.failures = append(x.failures, newFailure(x, r.Result, s))
 		}
-		x.failures[i].sightings = append(x.failures[i].sightings, sighting{run: r, timing: s.Timing})
+		x.failures[i].sightings = append(x.failures[i].sightings, sighting{run: r, timing: s.Timing || r.assumed})
 	}
 	x.runs = append(x.runs, r)
 	return x.failures[known:]

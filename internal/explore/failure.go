@@ -36,7 +36,8 @@ type failure struct {
 // A sighting is a run that showed a failure.
 type sighting struct {
 	run
-	// timing is set if a stall that went unrecorded could have caused the symptom in this run.
+	// timing is set if a stall that went unrecorded could have caused the symptom in this run, or a
+	// wrongly assumed profile could.
 	timing bool
 }
 
@@ -125,10 +126,13 @@ func (e *engine) addUp(failures []*failure, among func(*entry) bool) bool {
 
 // recurs reports whether one of the sightings began after another had ended. Runs that were in
 // progress at the same time count as one, because a single stall of the host hits them all. The
-// later sighting does not count if it depends on timing and the host was overloaded.
+// later sighting does not count if it depends on timing and the host was overloaded, or if its
+// profile was only assumed.
 func recurs(all []sighting) bool {
 	first := slices.MinFunc(all, func(a, b sighting) int { return a.ended - b.ended })
-	return slices.ContainsFunc(all, func(s sighting) bool { return s.began >= first.ended && !(s.timing && s.overloaded) })
+	return slices.ContainsFunc(all, func(s sighting) bool {
+		return s.began >= first.ended && !(s.timing && s.overloaded) && !s.assumed
+	})
 }
 
 // usedUp reports whether the probe of f has been repeated as often as allowed. A repetition during an

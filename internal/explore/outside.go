@@ -5,6 +5,7 @@ package explore
 // progress when the exploration ended.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,9 +22,27 @@ func (e *engine) PlayNow(ctx context.Context, a workload.Assignment) (*executor.
 	s := e.scenario
 	s.Probe = new(a.Probe)
 	began := e.ended
-	r := e.playFunc(s, a)(ctx)
-	e.addSample(r, began)
-	return r.result, r.err
+	var played *report
+	finish := func(r report) {
+		e.addSample(r, began)
+		played = &r
+	}
+	j := e.newJobOf(s, a, func(r *executor.Result, err error) error {
+		finish(report{result: r, err: err})
+		return nil
+	})
+	j.late = finish
+	j.order = []int{-1} // ahead of every part of the queue
+	e.queue.push(j)
+	// Wait for this run even after the error of another job, because the caller needs its result.
+	var other error
+	for played == nil {
+		other = cmp.Or(other, e.queue.step(ctx))
+		if played == nil && ctx.Err() != nil && len(e.queue.completions) == 0 {
+			return nil, context.Cause(ctx)
+		}
+	}
+	return played.result, cmp.Or(played.err, other)
 }
 
 func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {
@@ -63,17 +82,28 @@ type sample struct {
 	// err is the error in which the run ended, or nil. It is also nil for a run that was only
 	// interrupted, because cutShort has left that run a verdict that counts.
 	err error
+	// preview is set if the run was queued by Preview.
+	preview bool
 }
 
 // addSample remembers a run that was played outside the plan. began is the value of e.ended when
-// the run began. A run that ended in an error is remembered only if it shows harm; see
-// engine.unknown for the reason.
+// the run began.
 func (e *engine) addSample(r report, began int) {
-	if r.whole() {
-		e.samples = append(e.samples, sample{run: e.newRun(r.result, began)})
-	} else if _, harmful := harmIn(r.result); harmful {
-		e.samples = append(e.samples, sample{run: e.newRun(r.result, began), err: r.err})
+	if s, ok := e.newSample(r, began); ok {
+		e.samples = append(e.samples, s)
 	}
+}
+
+// newSample returns the sample for r. ok is false if the run is not worth remembering. A run that ended
+// in an error is remembered only if it shows harm; see engine.unknown for the reason.
+func (e *engine) newSample(r report, began int) (s sample, ok bool) {
+	if r.whole() {
+		return sample{run: e.newRun(r.result, began)}, true
+	}
+	if _, harmful := harmIn(r.result); harmful {
+		return sample{run: e.newRun(r.result, began), err: r.err}, true
+	}
+	return sample{}, false
 }
 
 // whole reports whether the verdict of r counts: the run has ended without an error, or was cut
@@ -93,21 +123,29 @@ func (e *engine) Adopt(r *executor.Result) {
 
 // adoptRemainingSamples adopts the samples that show a possible violation (see workload.Accuses),
 // and that the workload has not adopted. The workload may not have got that far, for example
-// because the measurement ended in an error. A sample that itself ended in an error is not adopted,
-// but becomes the suspect run of its probe; see entry.suspect.
-//
-// A symptom of liveness does not count here, because its time limit follows from a profile that may be
-// incomplete. For example, a lock seems stuck after a crash until its slow takeover has been measured.
+// because the measurement ended in an error.
 func (e *engine) adoptRemainingSamples() {
-	for _, r := range slices.Clone(e.samples) {
-		if r.err != nil {
-			e.unknown(e.add(*r.Scenario.Probe), r.Result, r.err)
-			continue
+	for _, s := range e.samples {
+		e.adoptUnmeasured(s)
+	}
+}
+
+// adoptUnmeasured adopts a sample that was played before the profile was complete, if it shows a
+// possible violation that does not depend on its waits. A sample that ended in an error is not
+// adopted, but becomes the suspect run of its probe; see entry.suspect.
+func (e *engine) adoptUnmeasured(s sample) {
+	v := &s.Verdict
+	v.Symptoms = slices.DeleteFunc(v.Symptoms, s.dependsOnWaits)
+	switch {
+	case !workload.Accuses(s.Result):
+	case s.err != nil:
+		e.unknown(e.entryOfSample(s), s.Result, s.err)
+	default:
+		if !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates) {
+			s.Outcome.Status = executor.ProbeUnknown
+			s.Outcome.Reason = v.Symptoms[0].Detail
 		}
-		r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool { return !isLiveness(r.Result, s) })
-		if workload.Accuses(r.Result) {
-			e.Adopt(r.Result)
-		}
+		e.addRun(e.entryOfSample(s), s.run)
 	}
 }
 

@@ -88,6 +88,8 @@ func (e *engine) enqueue(x *entry) {
 // Start adds the selected probes to the queue that have no run yet or need a retry, and updates the
 // counts of the progress.
 func (e *engine) Start() {
+	e.started = true
+	e.adoptPreviews()
 	selected := e.selected()
 	e.state.Planned = len(selected)
 	e.state.Done = len(filter(selected, (*entry).Ran))

@@ -80,8 +80,8 @@ type Explorer interface {
 	Reset() (accusing []*executor.Result)
 
 	// PlayNow plays and checks the probe of the given Assignment. Unlike Add, it uses the profile
-	// that the probe carries, and not Facts.Profile. It does not wait for other probes to finish
-	// first. The run is not recorded in the plan.
+	// that the probe carries, and not Facts.Profile. The run goes ahead of all queued ones, which
+	// go on while PlayNow waits. The run is not recorded in the plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
 	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in
 	// the same order. The runs are not recorded in the plan.
@@ -89,6 +89,19 @@ type Explorer interface {
 	// The argument retry is the number of earlier attempts at this measurement. Each retry runs only a
 	// quarter as many probes side by side, to take load off the host.
 	Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error)
+	// Preview queues one run of each probe, with the profile that the probe carries, and returns at
+	// once. It lets the probes that most often find bugs run while the subject is still being measured.
+	//
+	// The previews run in the given order while Measure or PlayNow waits, and after the runs of the
+	// measurement. Those that have not started when the plan starts are dropped. So are the probes that
+	// Exploration.Only does not select, and those of the slow lanes. Nothing is previewed in the
+	// simulator, or if other hosts play the probes.
+	//
+	// A preview never counts towards OK, and its error never ends the exploration. Harm in it is shown
+	// at once, as unconfirmed. Once the plan has started, the Explorer checks the preview again with the
+	// measured profile, adopts it if it still accuses the subject, and runs its probe first. So the
+	// probes should have the names that they will have in the plan.
+	Preview(probes []script.Probe)
 
 	// Start queues the selected probes (see Planned.Selected) that still need a run, and returns at
 	// once. The probes run during a later call of Measure, RunWhile, RunAll or RunInBudget.

@@ -52,6 +52,12 @@ func Judge(ctx context.Context, r *executor.Result) {
 	}
 }
 
+// Recheck checks the run r again with the profile m, which was not known yet when r was played.
+func Recheck(ctx context.Context, r *executor.Result, m history.Profile) {
+	r.Params.Profile = &m
+	Judge(ctx, r)
+}
+
 // mayShareByDesign reports whether the lock of the probe p might let two threads of a client hold it
 // at once on purpose.
 //

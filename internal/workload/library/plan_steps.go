@@ -159,8 +159,7 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 func (e *planner) adoptSamples(ctx context.Context, final []*executor.Result) {
 	for _, r := range e.samples {
 		// Check the sample again, because the profile may have been incomplete when the sample ran.
-		r.Params.Profile = new(e.Profile)
-		workload.Judge(ctx, r)
+		workload.Recheck(ctx, r, e.Profile)
 		x := e.Find(r.Scenario.Probe.Script)
 		isFinal := slices.Contains(final, r)
 		// Adopt a final sample if its probe still needs a run. Adopt any sample that shows a possible
