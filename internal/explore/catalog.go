@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -39,13 +40,16 @@ func (n numbering) of(name string) int {
 }
 
 // insert lists the probe p, unless it is listed already, and returns its entry. Simpler faults and
-// shorter scripts must be inserted first.
+// shorter scripts must be inserted first. kind is that of the probe's workload.
 //
-// The probes with the same fault and reaction in the same kind of call form a class, and so do the
-// generated scripts with the same features. The classes take turns in the queue: the first probe of
-// every class comes before the second of any. So many different faults are tried early, and a probe
-// runs after the simpler ones to which its failure may shrink.
-func (c *catalog) insert(p script.Probe, l workload.Lane) *entry {
+// The probes that are likely to show a bug come first in the queue; see workload.Yield. Among the
+// others, the probes with the same fault and reaction in the same kind of call form a class, and so
+// do the generated scripts with the same features. The classes take turns: the first probe of every
+// class comes before the second of any. So many different faults are tried early.
+//
+// The size of a probe decides the IDs of findings, which users keep in baselines. So it must not depend
+// on the yield, which changes as more bugs are recorded.
+func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *entry {
 	if x := c.named[p.Name()]; x != nil {
 		return x
 	}
@@ -67,7 +71,7 @@ func (c *catalog) insert(p script.Probe, l workload.Lane) *entry {
 	// The default reaction comes first, and a cancellation last. A request may arrive together with its
 	// cancellation, and the server then applies it or not. The ID of a finding must not depend on that race.
 	reaction := rank(p.Reaction != script.Stays) + rank(p.Reaction == script.Cancels)
-	x.order = []int{
+	turn := []int{
 		rank(p.IsFollowUp()),
 		rank(p.HasSecond()),
 		strings.Count(p.Then, "+"), // shorter continuations first
@@ -77,13 +81,16 @@ func (c *catalog) insert(p script.Probe, l workload.Lane) *entry {
 		c.faults.of(p.FaultName()),
 		index,
 	}
+	yield, likely := workload.Yield(kind, p)
+	x.order = append([]int{yield}, turn...)
+	x.likely = likely
 	// A follow-up is less simple than any other probe. Next come the slow probes, and then those with a
 	// fault.
 	x.size = []int{rank(p.IsFollowUp()), rank(l >= workload.LongLane), rank(p.HasFault())}
 	if !p.HasFault() {
 		x.size = append(x.size, rank(!x.generated()), len(x.calls), len(x.calls.Features()), index)
 	} else {
-		x.size = append(x.size, x.order...)
+		x.size = append(x.size, turn...)
 	}
 	return x
 }

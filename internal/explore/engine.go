@@ -159,7 +159,7 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 func (e *engine) Add(p script.Probe) workload.Planned { return e.add(p) }
 
 // add plans a probe, unless it is planned already, and returns its entry.
-func (e *engine) add(p script.Probe) *entry { return e.insert(p, e.player.Lane(p)) }
+func (e *engine) add(p script.Probe) *entry { return e.insert(e.scenario.Kind, p, e.player.Lane(p)) }
 
 // addRun adds a run to the entry x, and its new failures to the tally.
 func (e *engine) addRun(x *entry, r run) {

@@ -30,6 +30,8 @@ type entry struct {
 	lane  workload.Lane
 	// order is the probe's place within its part of the queue, for slices.Compare.
 	order []int
+	// likely is set if probes like this one have often shown bugs; see workload.Yield.
+	likely bool
 	// size is the probe's place among all probes from the simplest on, for slices.Compare.
 	size []int
 	// optional is set if Config.Only does not select the probe. It may still run, to measure the lock

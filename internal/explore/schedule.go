@@ -22,7 +22,10 @@ import (
 const (
 	// confirmations repeat a failure. They come first, so that findings are announced early.
 	confirmations = iota
-	// slowProbes are the first runs in the slow lanes, which would prolong the run if they started late.
+	// likelyProbes are the first runs of the few probes that show most bugs; see workload.Yield.
+	likelyProbes
+	// slowProbes are the other first runs in the slow lanes, which would prolong the run if they started
+	// late. They follow the likely probes, because on a small host they would take all places for long.
 	slowProbes
 	// firstRuns are the first runs of all other probes.
 	firstRuns
@@ -59,6 +62,8 @@ func (e *engine) enqueue(x *entry) {
 		part = retriedRuns
 	case retries > 0:
 		part = retriedRuns
+	case x.likely:
+		part = likelyProbes
 	case x.lane >= workload.LongLane:
 		part = slowProbes
 	}

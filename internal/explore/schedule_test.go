@@ -305,3 +305,26 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		}
 	}
 }
+
+// The yield changes as bugs are recorded, and the IDs of findings, which follow from the sizes, must not.
+func TestLikelyProbesRunFirstButAreNoSimpler(t *testing.T) {
+	e := testEngine()
+	release := func(effect fault.Effect) *entry {
+		return e.add(script.Probe{Script: "A.acquire+A.release", Point: script.Point{Step: "release", Index: 1}, Fault: fault.Fault{Effect: effect}})
+	}
+	simple := release(fault.Crash)
+	e.add(script.Probe{Script: script.Marathon})
+	e.add(script.Probe{Script: script.Burst})
+	likely := release(fault.DelayRequest)
+	e.Start()
+	var got []string
+	for _, j := range e.queue.waiting {
+		got = append(got, j.Probe.Name())
+	}
+	if want := []string{"release/1/delay-request", script.Marathon, "release/1/crash", script.Burst}; !slices.Equal(got, want) {
+		t.Errorf("the queue is %q, want %q", got, want)
+	}
+	if !simple.simplerThan(likely) {
+		t.Error("the yield has made a probe simpler")
+	}
+}

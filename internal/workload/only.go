@@ -73,6 +73,16 @@ func SplitName(name string) (step, variant string) {
 	return step, variant
 }
 
+// ParentName returns the name of a probe without its continuation or its second fault.
+func ParentName(name string) string {
+	name, _, _ = strings.Cut(name, "/then/")
+	i := strings.LastIndex(name, "/")
+	if _, err := script.Parse(name[i+1:]); err == nil && i > 0 {
+		return name[:i]
+	}
+	return name
+}
+
 // Matches reports whether the given name selects the probe p. The name may be a prefix of the
 // probe's name. It may also name the probe's fault, its reaction, or both, as in "partition/long".
 func Matches(p script.Probe, name string) bool {

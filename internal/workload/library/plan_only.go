@@ -19,7 +19,7 @@ import (
 // returns the parent. If no probe matches, it returns the substitute that scriptInstead finds, if
 // any.
 func (e *planner) lookUp(name string) []workload.Planned {
-	parent := parentName(name)
+	parent := workload.ParentName(name)
 	// Follow-ups are not planned yet, so save the name for selectsFollowUp to match later. Do not
 	// save the exact name of a parent, because that name is meant to select the parent alone, and as
 	// a prefix it would match all of the parent's follow-ups.
@@ -57,25 +57,15 @@ func (e *planner) scriptInstead(name string) []workload.Planned {
 	return nil
 }
 
-// parentName returns the name of a probe without its continuation or its second fault.
-func parentName(name string) string {
-	name, _, _ = strings.Cut(name, "/then/")
-	i := strings.LastIndex(name, "/")
-	if _, err := script.Parse(name[i+1:]); err == nil && i > 0 {
-		return name[:i]
-	}
-	return name
-}
-
 // selectsFollowUp reports whether Only selects the follow-up p.
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {
-		if name != parentName(name) {
+		if name != workload.ParentName(name) {
 			// The name is that of a follow-up, so compare only its continuation or second fault, and
 			// not the part that names the parent. For example, the user may have named a follow-up of
 			// "release/3/delay-request", although the release now has only two requests. lookUp has
 			// then selected the same fault at those two requests, and their follow-ups must match.
-			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, parentName(name)))
+			return strings.HasSuffix(p.Name(), strings.TrimPrefix(name, workload.ParentName(name)))
 		}
 		return workload.Matches(p, name)
 	})
