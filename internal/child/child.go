@@ -1,5 +1,5 @@
 // Package child starts processes that do not outlive this one, even after SIGKILL. Begin with
-// [Start].
+// [Start]. A [Family] extends that to their descendants.
 package child
 
 import (

@@ -12,8 +12,3 @@ func dieWithParent(*exec.Cmd) {}
 
 // SetParentDeathSignal does nothing here.
 func SetParentDeathSignal(*exec.Cmd, syscall.Signal) {}
-
-// Set does nothing on this system.
-func (Mark) Set(int) {}
-
-func (Mark) isOn(int) bool { return false }

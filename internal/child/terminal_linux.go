@@ -2,7 +2,6 @@ package child
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"strconv"
@@ -31,27 +30,4 @@ func OpenTerminal(cmd *exec.Cmd) (ours, theirs *os.File, err error) {
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return ours, theirs, nil
-}
-
-// Guard has a process group and the marked processes killed if this process dies before it calls sweep, provided
-// that there is a shell. Calling sweep kills the marked processes at once.
-func (m Mark) Guard(group int) (sweep func()) {
-	const script = `read -r _; kill -9 -%d; cd /proc && kill -9 $(grep -lsaE '%s|^Max file locks +%d ' [0-9]*/environ [0-9]*/limits | cut -d/ -f1)`
-	guard := exec.Command("/bin/sh", "-c", fmt.Sprintf(script, group, m.Variable(), m))
-	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
-		return m.kill
-	}
-	return func() {
-		m.kill()
-		_ = guard.Process.Kill()
-		_ = guard.Wait()
-	}
-}
-
-// kill kills the marked processes.
-func (m Mark) kill() {
-	for _, pid := range m.Processes() {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
-	}
 }

@@ -11,6 +11,3 @@ import (
 func OpenTerminal(_ *exec.Cmd) (ours, theirs *os.File, err error) {
 	return os.Pipe()
 }
-
-// Guard does nothing on this system.
-func (Mark) Guard(int) (sweep func()) { return func() {} }

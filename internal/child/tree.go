@@ -2,81 +2,89 @@ package child
 
 import (
 	"bytes"
-	"maps"
-	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
-// All returns the IDs of the host's processes, or none without /proc.
-func All() (pids []int) {
-	entries, _ := os.ReadDir("/proc") // as many as can be read
-	for _, entry := range entries {
-		if pid, err := strconv.Atoi(entry.Name()); err == nil {
-			pids = append(pids, pid)
-		}
+// Tree returns the given processes, followed by their descendants. A process whose parent has exited is no longer a
+// descendant; see [Family]. Without /proc, Tree finds no descendants.
+func Tree(roots ...int) []int {
+	if hasChildLists() {
+		return walk(roots, listedChildren)
 	}
-	return pids
+	return walk(roots, scanChildren())
 }
 
-// Tree returns root, the other members of its process group, and their descendants. Without /proc it
-// returns only root.
-func Tree(root int) []int {
-	tree := []int{root}
-	parents := map[int]int{}
-	for _, pid := range All() {
-		stat, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-		// PID (COMMAND) STATE PARENT GROUP ...
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		switch {
-		case pid == root:
-		case len(fields) < 3: // it has exited
-		case fields[2] == strconv.Itoa(root):
+// walk returns roots and their descendants, each once.
+func walk(roots []int, children func(pid int) []int) (tree []int) {
+	queue := slices.Clone(roots)
+	seen := map[int]bool{}
+	for i := 0; i < len(queue); i++ {
+		pid := queue[i]
+		if !seen[pid] {
+			seen[pid] = true
 			tree = append(tree, pid)
-		default:
-			parents[pid], _ = strconv.Atoi(fields[1])
-		}
-	}
-	others := slices.Sorted(maps.Keys(parents))
-	for i := 0; i < len(tree); i++ {
-		for _, pid := range others {
-			if parents[pid] == tree[i] {
-				tree = append(tree, pid)
-			}
+			queue = append(queue, children(pid)...)
 		}
 	}
 	return tree
 }
 
-// Alone reports whether a process is running and has no children. It is much faster than Tree, and returns false
-// if the system cannot tell.
-func Alone(pid int) bool {
-	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children") // the pattern is valid
-	return len(lists) > 0 && !slices.ContainsFunc(lists, func(name string) bool {
-		children, err := os.ReadFile(name)
-		return err != nil || len(children) > 0
-	})
+// hasChildLists reports whether the kernel lists the children of a thread, which needs CONFIG_PROC_CHILDREN.
+var hasChildLists = sync.OnceValue(func() bool {
+	_, err := os.Stat("/proc/thread-self/children")
+	return err == nil
+})
+
+// listedChildren returns the children of all threads of a process.
+func listedChildren(pid int) (children []int) {
+	for _, thread := range numbersIn(procFile(pid, "task")) {
+		list, _ := os.ReadFile(procFile(pid, "task/"+strconv.Itoa(thread)+"/children")) // empty if it has ended
+		children = append(children, numbers(strings.Fields(string(list)))...)
+	}
+	return children
 }
 
-// A Mark identifies the descendants of a process, even those that have detached. They inherit it twice over: as a
-// variable, which they may clear, and as a resource limit, which the first of them may miss.
-type Mark uint32
+// scanChildren returns a substitute for listedChildren, for which it reads the parent of every process on the host.
+func scanChildren() func(pid int) []int {
+	children := map[int][]int{}
+	for _, pid := range numbersIn("/proc") {
+		stat, _ := os.ReadFile(procFile(pid, "stat")) // empty if it has ended
+		// PID (COMMAND) STATE PARENT ...
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		if len(fields) > 1 {
+			parent, _ := strconv.Atoi(fields[1])
+			children[parent] = append(children[parent], pid)
+		}
+	}
+	return func(pid int) []int { return children[pid] }
+}
 
-// NewMark returns a random mark. All marks have the same number of digits, so none is a prefix of another.
-func NewMark() Mark { return Mark(1<<30 + rand.Uint32N(1<<30)) }
+// procFile returns the path of a file about a process; see proc(5).
+func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
-// Variable returns what must be in the environment of the process.
-func (m Mark) Variable() string { return "LOCKSIM_PROCESS=" + strconv.FormatUint(uint64(m), 10) }
+// numbersIn returns the names in a directory that are numbers, as far as it can be read.
+func numbersIn(path string) []int {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(-1)
+	return numbers(names)
+}
 
-// Processes returns those that have the mark. It returns none without /proc.
-func (m Mark) Processes() []int {
-	return slices.DeleteFunc(All(), func(pid int) bool {
-		environ, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ") // that of another user is not readable
-		return !bytes.Contains(environ, []byte(m.Variable()+"\x00")) && !m.isOn(pid)
-	})
+// numbers returns the words that are numbers.
+func numbers(words []string) (found []int) {
+	for _, word := range words {
+		if n, err := strconv.Atoi(word); err == nil {
+			found = append(found, n)
+		}
+	}
+	return found
 }
 
 // Memory returns the bytes of memory that some processes use, or 0 without /proc. It is the proportional set size,

@@ -11,10 +11,11 @@ import (
 )
 
 // Reaches returns nil if the running process pid and all its descendants read this clock. It takes all
-// of them because it cannot tell a wrapper from the program that it wraps. The error names the remedy,
-// and wraps errors.ErrUnsupported.
-func (c *Clock) Reaches(pid int) error {
-	for _, id := range child.Tree(pid) {
+// of them because it cannot tell a wrapper from the program that it wraps. It finds a descendant whose
+// parent has exited only if that is among "others". The error names the remedy, and wraps
+// errors.ErrUnsupported.
+func (c *Clock) Reaches(pid int, others ...int) error {
+	for _, id := range child.Tree(append([]int{pid}, others...)...) {
 		dir := "/proc/" + strconv.Itoa(id)
 		mapped, err := os.ReadFile(filepath.Join(dir, "maps"))
 		switch {

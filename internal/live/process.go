@@ -34,10 +34,9 @@ type Process struct {
 	// groups has the program's process group and those of its descendants: a wrapper like timeout(1)
 	// creates its own. It is set when the program sends its first message.
 	groups atomic.Pointer[[]int]
-	// mark identifies the program's descendants, even those that have detached.
-	mark child.Mark
-	// sweep kills those descendants, and ends the guard that would kill them if this process died. It
-	// is idempotent.
+	// family has the program's descendants, even those that have detached.
+	family *child.Family
+	// sweep calls family.Kill, but only once.
 	sweep    func()
 	orphaned atomic.Bool
 
@@ -89,10 +88,10 @@ func (f *Files) StartProcess(command []string, env ...string) (*Process, error) 
 	return p, nil
 }
 
-// newProcess returns a process that has not started, with a mark and a process group of its own.
+// newProcess returns a process that has not started, with a family and a process group of its own.
 func newProcess(command, env []string) *Process {
-	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), mark: child.NewMark()}
-	p.cmd.Env = slices.Concat(env, []string{p.mark.Variable()})
+	p := &Process{cmd: exec.Command(command[0], command[1:]...), done: make(chan struct{}), family: child.NewFamily()}
+	p.cmd.Env = slices.Concat(env, []string{p.family.Variable()})
 	setProcessGroup(p.cmd)
 	return p
 }
@@ -111,8 +110,8 @@ func (p *Process) start(f *Files, exited func()) error {
 	if err != nil {
 		return fmt.Errorf("the program cannot be started: %w", err)
 	}
-	p.mark.Set(p.PID())
-	p.sweep = sync.OnceFunc(p.mark.Guard(p.PID()))
+	p.family.Adopt(p.PID())
+	p.sweep = sync.OnceFunc(p.family.Kill)
 	return nil
 }
 
@@ -317,5 +316,5 @@ func (p *Process) processGroups() []int {
 // PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Memory returns the bytes of memory that the program's process group uses, or 0 if that is unknown.
+// Memory returns the bytes of memory that the program and its descendants use, or 0 if that is unknown.
 func (p *Process) Memory() uint64 { return child.Memory(p.Group()) }

@@ -6,8 +6,6 @@ import (
 	"os/exec"
 	"slices"
 	"syscall"
-
-	"github.com/lockproof/lockproof/internal/child"
 )
 
 // CanStop reports whether processes can be paused on this system.
@@ -25,12 +23,7 @@ func setProcessGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Set
 
 func (p *Process) findGroups() []int {
 	groups := []int{p.PID()}
-	// The search below reads about every process of the host, and an exploration starts hundreds of
-	// adapters. So skip it for an adapter without children; p.sweep still finds any that has detached.
-	if isAdapter := p.lines != nil; isAdapter && child.Alone(p.PID()) {
-		return groups
-	}
-	for _, id := range append(child.Tree(p.PID()), p.mark.Processes()...) {
+	for _, id := range p.family.Members() {
 		if group, err := syscall.Getpgid(id); err == nil && group != syscall.Getpgrp() && !slices.Contains(groups, group) {
 			groups = append(groups, group)
 		}
@@ -38,14 +31,10 @@ func (p *Process) findGroups() []int {
 	return groups
 }
 
-// Group returns the IDs of the processes in the program's process groups, or none without /proc. It asks for
-// the group of every process on the host, so it should not be called often.
+// Group returns the IDs of the program's process and of its descendants that still exist. On systems other than Linux it
+// finds no descendants.
 func (p *Process) Group() []int {
-	groups := p.processGroups()
-	return slices.DeleteFunc(child.All(), func(id int) bool {
-		group, err := syscall.Getpgid(id)
-		return err != nil || !slices.Contains(groups, group)
-	})
+	return slices.DeleteFunc(p.family.Members(), func(id int) bool { return syscall.Kill(id, 0) == syscall.ESRCH })
 }
 
 // signal sends a signal to the program's groups, innermost first. Nothing happens if they are gone.

@@ -40,7 +40,7 @@ func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Proce
 		p.readLines(ours, onLine)
 	}()
 	err = p.start(f, func() {
-		for p.spares() && len(p.mark.Processes()) > 0 {
+		for p.spares() && len(p.family.Marked()) > 0 {
 			time.Sleep(orphanPoll)
 		}
 		p.signal(kill)

@@ -123,7 +123,7 @@ func (p *programState) checkReplica(f fault.Fault) error {
 	case faultinfo.Impact(f) == faulttable.Skews && p.wall != nil && p.process != nil:
 		// A fault of the wall clock works only if the running process reads the time through
 		// libfaketime.
-		return p.wall.Reaches(p.process.PID())
+		return p.wall.Reaches(p.process.PID(), p.process.Group()...)
 	}
 	return nil
 }

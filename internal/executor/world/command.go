@@ -78,23 +78,23 @@ const describeTimeout = 2 * time.Minute
 // which can examine the process while the process is still running.
 type inspectedProcess struct {
 	*stall.Process
-	// inspect is called with the ID of the process. It may be nil.
-	inspect func(pid int)
+	// inspect is called with the process. It may be nil.
+	inspect func(*live.Process)
 }
 
 // Close implements program.Transport.
 func (p inspectedProcess) Close() {
 	if p.inspect != nil {
-		p.inspect(p.PID())
+		p.inspect(p.Process.Process)
 	}
 	p.Process.Close()
 }
 
 // describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
 // exit. env has additional environment variables. If the function "inspect" is not nil, it is
-// called with the ID of the process before the program is told to exit.
+// called with the process before the program is told to exit.
 func describeProgram(
-	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(pid int),
+	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(*live.Process),
 ) (program.Description, error) {
 	p, err := live.StartProcess(command, env...)
 	if err != nil {
@@ -128,7 +128,7 @@ func verifyClock(ctx context.Context, command []string, s subject.Settings) (err
 	}
 	var inspectErr error
 	from := time.Now()
-	d, err := describeProgram(ctx, command, s, clock.Env(), func(pid int) { inspectErr = clock.Reaches(pid) })
+	d, err := describeProgram(ctx, command, s, clock.Env(), func(p *live.Process) { inspectErr = clock.Reaches(p.PID(), p.Group()...) })
 	switch {
 	case err != nil:
 		return faketime.Unsupportedf("with an offset wall clock, %v", err)
