@@ -1,7 +1,9 @@
 package locktest
 
 import (
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/explore"
@@ -33,6 +35,11 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 		}
 	}
 	base, _ := c.complete(c.base(subject), subject)
+	if testing.Verbose() {
+		meter := explore.NewMeter()
+		config.Progress = meter.Source()
+		defer logProgress(t, meter)()
+	}
 	sum, err := explore.Run(t.Context(), subject, base, config)
 	if err != nil {
 		t.Fatal(err)
@@ -43,5 +50,28 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 		if c.baseline != "" && f.Fails() {
 			t.Logf("to accept %q, add to %s:\n%s", f.Title, c.baseline, explore.BaselineLine(f.IDs()))
 		}
+	}
+}
+
+// progressEvery is the time between two lines of progress. Most simulated runs end before the first.
+const progressEvery = 30 * time.Second
+
+// logProgress logs the meter's reading now and then, until stop is called.
+func logProgress(t *testing.T, meter *explore.Meter) (stop func()) {
+	stopped := make(chan struct{})
+	var logging sync.WaitGroup
+	logging.Go(func() {
+		for {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(progressEvery):
+				t.Log(meter.Read())
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		logging.Wait()
 	}
 }

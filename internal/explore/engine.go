@@ -48,21 +48,30 @@ type Config struct {
 	// that has been shrunk. If a later probe shrinks it further, a note of the summary says so.
 	// Found is called on the goroutine of Run.
 	Found func(finding.Finding)
-	// Progress, if set, is called after each probe, on the goroutine of Run.
+	// Progress, if set, is called at each step of the measurement and after each probe, on the
+	// goroutine of Run. A [Meter] puts the progress into words.
 	Progress func(Progress)
-	// Notify, if set, receives messages that should be shown at once, such as an estimate of the
-	// duration.
+	// Notify, if set, receives messages that should be shown at once, such as the reason for a long
+	// wait. It may be called on any goroutine.
 	Notify func(message string)
 }
 
 // Progress says how far Run has got.
 type Progress struct {
+	// Measuring says what is being measured. It applies only while Planned is 0.
+	Measuring string
 	// Done is the number of selected probes that have had a run.
 	Done int
 	// Planned is the number of selected probes so far. It is 0 while the lock is being measured.
 	Planned int
 	// Violations is the number of findings that are confirmed, and fail the run.
 	Violations int
+	// Unconfirmed is the number of findings that would fail the run if they were confirmed.
+	Unconfirmed int
+
+	// more is set if Planned is going to grow; see workload.Facts.MoreProbes.
+	more bool
+	pace pace
 }
 
 func (c Config) exhaustive() bool { return c.Exhaustive || c.accepts() }
@@ -122,6 +131,8 @@ type tally struct {
 	announced map[*failure]string
 	// state is what Config.Progress is told.
 	state Progress
+	// spans has the times of the plan's runs that have ended.
+	spans []span
 	// failedStarts counts the latest runs in a row whose clients or server failed to start.
 	failedStarts int
 }
@@ -214,8 +225,15 @@ func (e *engine) Notify(message string) {
 // progress calls Config.Progress, if that is set.
 func (e *engine) progress() {
 	if e.Config.Progress != nil {
+		e.state.more = e.MoreProbes
+		e.state.pace = e.currentPace()
 		e.Config.Progress(e.state)
 	}
+}
+
+func (e *engine) Measuring(what string) {
+	e.state.Measuring = what
+	e.progress()
 }
 
 func (e *engine) Workers(at executor.Placement) int {

@@ -21,6 +21,8 @@ type job struct {
 	limit int
 	// wanted, if set, is called just before the job starts. If it returns false, the job is dropped.
 	wanted func() bool
+	// started is when the job of a planned probe started. It is zero while the job waits.
+	started time.Time
 	// play plays the probe, on a goroutine of its own.
 	play func(context.Context) report
 	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the

@@ -84,6 +84,7 @@ func (e *engine) enqueue(x *entry) {
 	x.job.order = append([]int{part}, x.order...)
 	x.job.wanted = func() bool {
 		x.began = e.ended
+		x.job.started = time.Now()
 		return e.stillWanted(x)
 	}
 	x.job.late = func(r report) { e.recordLate(x, r) }
@@ -160,6 +161,7 @@ const maxFailedStarts = 20
 // record adds the results of a job to its entry x, and queues a retry if one is needed. Most errors
 // only make the run unknown. record returns an error only if that must end the whole run.
 func (e *engine) record(x *entry, r *executor.Result, err error) error {
+	e.spans = append(e.spans, span{x.job.started, time.Now()})
 	x.job = nil
 	overloaded := e.queue.window.overloaded()
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()

@@ -38,6 +38,9 @@ type Facts struct {
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
+	// MoreProbes is set while the workload is going to plan further probes from the results of the
+	// planned ones. The user is then told that the present plan is not the whole exploration.
+	MoreProbes bool
 	// Incomplete, if set, says why the verdict cannot be OK, whatever the probes show.
 	Incomplete string
 }

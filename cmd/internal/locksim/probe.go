@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -242,43 +241,11 @@ func (f *probeFlags) update(s *explore.Summary, out *output) {
 	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "line")+" to "+f.baseline)
 }
 
-// runProbes probes a subject, and shows progress and messages on standard error: as a bar on a terminal,
-// and otherwise in lines that become less frequent.
+// runProbes probes a subject, and shows its progress.
 func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c explore.Config, out *output) (*explore.Summary, error) {
-	var mu sync.Mutex // Notify may be called at any time
-	bar, line := out.progress("probing", 0), progressLines(out.stderr)
-	defer bar.done()
-	bar.set(0, 0, ", measuring")
-	if bar.progress == nil && !scenario.Simulated(s.Backend) {
-		fmt.Fprintln(out.stderr, "probing: first measuring without faults, which takes several times the ttl")
-	}
-	c.Notify = func(message string) {
-		mu.Lock()
-		defer mu.Unlock()
-		fmt.Fprintln(bar.above(out.stderr), "locksim:", cli.Line(message))
-	}
-	planned := 0
-	c.Found = func(f finding.Finding) {
-		mu.Lock()
-		defer mu.Unlock()
-		if endsSoon := scenario.Simulated(s.Backend) || c.FailFast || planned == 1; !endsSoon {
-			out.tell(bar, f)
-		}
-	}
-	c.Progress = func(p explore.Progress) {
-		mu.Lock()
-		defer mu.Unlock()
-		planned = p.Planned
-		switch {
-		case p.Planned == 0:
-		case bar.progress != nil:
-			bar.bar.SetTotal(int64(p.Planned), false)
-			bar.set(int64(p.Done), p.Violations, "")
-		default:
-			line("probing: %d of %d, %s", p.Done, p.Planned, humanize.Counted(p.Violations, "violation"))
-		}
-	}
-	return explore.Run(ctx, subject, s, c)
+	view := newProbeView(out)
+	defer view.stop()
+	return explore.Run(ctx, subject, s, view.follow(s, c))
 }
 
 // tell prints a finding with its story while the run goes on.

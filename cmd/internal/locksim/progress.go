@@ -13,10 +13,11 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 )
 
-// Intervals between progress lines. They double, so that a log stays short.
+// Intervals between progress lines. They double, so that a log stays short, but not so far that
+// the command seems to hang.
 const (
 	firstProgressAfter = 2 * time.Second
-	maxProgressGap     = time.Minute
+	maxProgressGap     = 30 * time.Second
 )
 
 // progressLines returns a function like Printf that writes a line to w only if one

@@ -15,7 +15,7 @@ func TestProgressLinesBackOff(t *testing.T) {
 			printf("%d", second)
 			time.Sleep(time.Second)
 		}
-		if want := "2\n6\n14\n30\n62\n122\n182\n"; out.String() != want {
+		if want := "2\n6\n14\n30\n60\n90\n120\n150\n180\n"; out.String() != want {
 			t.Errorf("got %q, want %q", &out, want)
 		}
 	})

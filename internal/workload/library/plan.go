@@ -9,19 +9,15 @@ package library
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -98,7 +94,8 @@ func (e *planner) explore(ctx context.Context) error {
 		}
 		return err
 	}
-	e.warnOfLongLease()
+	e.AdviseShorterLease(max(e.Scenario.TTL, e.Profile.Takeover).D())
+	e.MoreProbes = len(e.Only) == 0 || len(e.followed) > 0
 	e.Start() // queue the planned probes, so that they run beside those of checkProxied
 	if err := e.checkProxied(ctx, acquire); err != nil {
 		return err
@@ -115,6 +112,7 @@ func (e *planner) explore(ctx context.Context) error {
 		e.planSurvivors()
 		e.planSecondFaults()
 		e.planContinuations(false)
+		e.MoreProbes = e.Budget > 0 && len(e.Only) == 0 // the second round adds few probes, if any
 		if err := e.RunAll(ctx); err != nil {
 			return err
 		}
@@ -156,6 +154,7 @@ func (e *planner) place(ctx context.Context) error {
 	if p == nil || e.Simulated() || !slices.Contains(p.Can, protocol.CanHostMany) {
 		return nil
 	}
+	e.Measuring("whether clients can share a process")
 	trial := workload.Assignment{Probe: script.Probe{Script: script.Once}, TriesSharing: true}
 	switch _, err := e.PlayNow(ctx, trial); {
 	case err == nil:
@@ -191,24 +190,4 @@ func (e *planner) discoverLossSignal() {
 			e.Forget(x)
 		}
 	}
-}
-
-// warnOfLongLease tells the user how long the probes will take, if a long lease makes them slow.
-func (e *planner) warnOfLongLease() {
-	const short = 2 * time.Second
-	if lease := max(e.Scenario.TTL, e.Profile.Takeover).D(); !e.Simulated() && lease > short {
-		probes := len(e.Selected())
-		e.Notify(fmt.Sprintf("The lease lasts %s, so the first %d probes will take at least %s, and more follow from them. "+
-			"A lease of 1s is enough, if the library allows it.",
-			humanize.Time(int64(lease)), probes, estimate(lease, probes, e.Workers(e.Placement))))
-	}
-}
-
-// typicalProbes is the number of probes of a simple lock, for an estimate before they are planned.
-const typicalProbes = 600
-
-// estimate returns roughly how long the given number of probes take. The argument "workers" is how
-// many probes run side by side.
-func estimate(lease time.Duration, probes, workers int) string {
-	return (timing.LibraryProbe(lease) * time.Duration(probes/workers+1)).Round(10 * time.Second).String()
 }

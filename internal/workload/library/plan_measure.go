@@ -59,6 +59,7 @@ func (e *planner) measure(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		e.Measuring("how the lock is renewed and handed over")
 		results, err := e.sample(ctx, retry, script.Hold, script.Waiter, script.Idle, script.Threads)
 		if err != nil {
 			return err
@@ -91,6 +92,7 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	ttl := e.Scenario.TTL
 	longest := limits.TakeoverLimit(history.Profile{}, ttl.D())
 	// Take and release the lock once, to see which lease it reports.
+	e.Measuring("an acquire and a release")
 	results, err := e.sample(ctx, retry, script.Once)
 	if err != nil {
 		return nil, err
@@ -104,9 +106,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 	// A lease that is far longer than the ttl means that the library was not given the ttl.
 	livenessTimeout := limits.NewTiming(history.Profile{}, ttl.D()).LivenessTimeout(limits.NoFault)
 	if lease := results[0].Outcome.Validity; lease > max(longest, livenessTimeout) {
-		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Probing would take at least %s; "+
+		return nil, fmt.Errorf("%w: the lease lasts %s, with a ttl of %s. Most probes would wait for it to end; "+
 			"pass the ttl to the library, or accept that time with --ttl %[2]s",
-			executor.ErrSetup, lease.Round(time.Second), ttl, estimate(lease, typicalProbes, workload.MaxWorkers))
+			executor.ErrSetup, lease.Round(time.Second), ttl)
 	}
 	once := results[0].Outcome
 	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
@@ -123,6 +125,7 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
 			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s.", longest))
 		})
+		e.Measuring("how long a crashed holder keeps the lock")
 		results, err = e.sample(ctx, retry, script.Crashed)
 		slow.Stop()
 		for _, r := range results {

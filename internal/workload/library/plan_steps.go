@@ -98,6 +98,7 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.Find(name) == nil }) {
 		sites = sites[:1]
 	}
+	e.Measuring("the requests of each call")
 	runs, err := e.sampleWithoutStalls(ctx, sites)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -18,11 +17,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/faulttable"
-	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
-	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -109,6 +105,11 @@ type Planner struct {
 // MeasureApplication measures the application as the function Measure does, and sets the profile.
 func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc) (err error) {
 	play := func(s scenario.Scenario) (*executor.Result, error) {
+		if s.Probe.HasFault() {
+			e.Measuring("how the replicas recover from a crash")
+		} else {
+			e.Measuring("how the replicas work without a fault")
+		}
 		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Samples: 1})
 		switch {
 		case err != nil:
@@ -133,8 +134,8 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 // Run plans the probes, and runs them all. It adds the two probes that have no fault, and calls
 // planFaults to add the others.
 //
-// The argument "lease" is the ttl with which the probes are checked. It serves only to estimate how
-// long the probes will take.
+// The argument "lease" is the ttl with which the probes are checked. It serves only to advise the
+// user.
 func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func()) error {
 	// noteFailsIfHeld looks at the probes that have run, so call it last. Call it after an error too,
 	// because the user may still get a summary of those probes.
@@ -155,16 +156,8 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	if err != nil {
 		return err
 	}
-	// Tell the user how long the probes will take. Estimate the length of one probe from that of the
-	// run with the crash. Assume that the probes run in waves, in which each worker runs one probe.
-	// Add one more wave, because probes that fail are run again to confirm the failure.
-	each := timing.ApplicationProbe(e.crash.Counters.Wall, limits.WorkLimit(e.Profile, lease))
-	probes := len(e.Selected())
-	workers := e.Workers(executor.Fresh)
-	waves := time.Duration((probes+workers-1)/workers + 1)
 	e.RampUp()
-	e.Notify(fmt.Sprintf("%s will take about %s on an idle host, and several times that on a busy one. A shorter lease saves time.",
-		humanize.Counted(probes, "probe"), (waves * each).Round(10*time.Second)))
+	e.AdviseShorterLease(lease)
 	return e.RunAll(ctx)
 }
 

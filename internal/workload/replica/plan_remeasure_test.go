@@ -21,6 +21,8 @@ type stallingExplorer struct {
 	spoil func(*history.Profile)
 }
 
+func (*stallingExplorer) Measuring(string) {}
+
 func (x *stallingExplorer) PlayNow(_ context.Context, a workload.Assignment) (*executor.Result, error) {
 	r := &executor.Result{Outcome: new(executor.Outcome)}
 	r.Scenario.Probe = &a.Probe

@@ -25,7 +25,6 @@ type planner struct{ replica.Planner }
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
 	e := &planner{replica.Planner{Exploration: exploration}}
-	e.Notify("The measurement takes half a minute, or up to two if a crash loses a task.")
 	if err := e.MeasureApplication(ctx, MeasureCrash); err != nil {
 		return err
 	}

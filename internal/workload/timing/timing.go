@@ -343,18 +343,6 @@ func MuchEarlier(ttl time.Duration) time.Duration { return ttl / 2 }
 // small, so that the server is relieved long before requests time out.
 func Congestion(requestTimeout time.Duration) time.Duration { return requestTimeout / 16 }
 
-// LibraryProbe is about how long a probe of a library takes.
-func LibraryProbe(lease time.Duration) time.Duration { return 4 * lease }
-
-// ApplicationProbe is about how long a probe of an application takes. The estimate is twice crashRun,
-// which is the length of the run that measured the takeover after a crash. But if no replica took
-// over, that run waited for as long as it could, and was much longer than a probe. So the estimate is
-// capped by a multiple of workLimit, the longest time for which a probe waits until some replica
-// works.
-func ApplicationProbe(crashRun, workLimit time.Duration) time.Duration {
-	return min(2*crashRun, workLimit*3/2)
-}
-
 // OverdueExpiry is how long the lock or task of a crashed holder may stay taken before the user is
 // told why the measurement takes so long. A lease of ttl would have expired long before.
 func OverdueExpiry(ttl time.Duration) time.Duration { return 2 * ttl }
