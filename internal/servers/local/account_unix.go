@@ -42,3 +42,12 @@ func withoutRoot(cmd *exec.Cmd, dir string, names ...string) error {
 	}
 	return fmt.Errorf("%s refuses to run as root, and none of the users %q exists", cmd.Path, names)
 }
+
+// giveTo chowns a file to the user that withoutRoot has chosen for cmd, if any.
+func giveTo(cmd *exec.Cmd, path string) error {
+	if cmd.SysProcAttr == nil || cmd.SysProcAttr.Credential == nil {
+		return nil
+	}
+	account := cmd.SysProcAttr.Credential
+	return os.Lchown(path, int(account.Uid), int(account.Gid))
+}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os/exec"
 	"strings"
@@ -31,6 +32,16 @@ func runClient(ctx context.Context, program string, args ...string) (string, err
 		err = fmt.Errorf("%s: %w: %s", program, err, bytes.TrimSpace(exit.Stderr))
 	}
 	return strings.TrimSpace(string(out)), err
+}
+
+// checkListening returns an error if nothing listens at address. It costs much less than to learn that from a
+// command-line client, which matters while a starting server is polled.
+func checkListening(ctx context.Context, address string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 // httpRequest is a request to a server. By default it is a POST if it has a body, and otherwise a GET.

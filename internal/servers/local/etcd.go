@@ -26,7 +26,7 @@ func prepareEtcd(_ context.Context, program string, dir *tempdir.Dir) (*Process,
 	name := filepath.Base(dir.Path())
 	const peerURL = "http://127.0.0.1:0" // no other member connects
 	return &Process{
-		name: "etcd", quit: syscall.SIGTERM,
+		name: "etcd", quit: syscall.SIGTERM, abort: os.Kill,
 		command: func(port int) (*exec.Cmd, error) {
 			url := "http://" + loopback(port)
 			cmd := exec.Command(program, "--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),

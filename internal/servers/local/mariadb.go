@@ -31,7 +31,8 @@ func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Pro
 	if err := errors.Join(os.WriteFile(initFile, []byte(mariaDBInit), 0o644), os.Chmod(initFile, 0o644)); err != nil {
 		return nil, err
 	}
-	common := []string{"--no-defaults", "--datadir=" + filepath.Join(dir.Path(), "data"), "--tmpdir=" + dir.Path(),
+	data := filepath.Join(dir.Path(), "data")
+	common := []string{"--no-defaults", "--datadir=" + data, "--tmpdir=" + dir.Path(),
 		"--skip-name-resolve", "--innodb-log-file-size=8M"}
 	command := func(program string, args ...string) (*exec.Cmd, error) {
 		cmd := exec.Command(program, slices.Concat(common, args)...)
@@ -39,7 +40,7 @@ func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Pro
 	}
 	p := &Process{
 		Access: subject.Credentials{User: mariaDBUser, Password: mariaDBUser},
-		name:   "MariaDB", quit: syscall.SIGTERM,
+		name:   "MariaDB", quit: syscall.SIGTERM, abort: os.Kill,
 		command: func(port int) (*exec.Cmd, error) {
 			return command(program, "--bind-address="+loopbackHost, "--port="+strconv.Itoa(port), "--socket=socket",
 				"--max-connections=1000", "--init-file="+initFile)
@@ -61,7 +62,7 @@ func prepareMariaDB(ctx context.Context, program string, dir *tempdir.Dir) (*Pro
 	if err != nil {
 		return nil, err
 	}
-	return p, runChild(ctx, install)
+	return p, createData(ctx, install, data)
 }
 
 // mariaDBProgram returns the path of the server, or a *MissingError. Its tools must be installed too.
@@ -76,6 +77,9 @@ func mariaDBProgram() (string, error) {
 
 // queryMariaDB returns the result of a statement, with tabs between its columns.
 func queryMariaDB(ctx context.Context, address, sql string) (string, error) {
+	if err := checkListening(ctx, address); err != nil {
+		return "", err
+	}
 	host, port, _ := net.SplitHostPort(address)
 	return runClient(ctx, "mariadb", "--no-defaults", "--host="+host, "--port="+port, "--user="+mariaDBUser, "--password="+mariaDBUser,
 		"--batch", "--skip-column-names", "--execute="+sql)

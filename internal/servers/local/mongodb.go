@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
@@ -53,7 +54,7 @@ func StartMongod(ctx context.Context, options ...string) (*Process, error) {
 // the journal.
 func mongod(program string, dir *tempdir.Dir, primary bool) *Process {
 	return &Process{
-		name: "MongoDB", quit: syscall.SIGTERM,
+		name: "MongoDB", quit: syscall.SIGTERM, abort: os.Kill,
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
 				"--oplogSize", "64", "--journalCommitInterval", "5", "--wiredTigerCacheSizeGB", "0.25",

@@ -37,6 +37,7 @@ func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*P
 	p := &Process{
 		Access: subject.Credentials{User: postgresUser},
 		name:   "PostgreSQL", now: postgresTime, quit: syscall.SIGINT, // fast shutdown, which disconnects clients
+		abort: syscall.SIGQUIT, // immediate shutdown
 		command: func(port int) (*exec.Cmd, error) {
 			cmd := exec.Command(filepath.Join(programs, "postgres"), "-D", data, "-h", "127.0.0.1", "-p", strconv.Itoa(port),
 				"-c", "unix_socket_directories=", "-c", "max_connections=1000", "-c", "shared_buffers=32MB")
@@ -58,7 +59,7 @@ func preparePostgres(ctx context.Context, programs string, dir *tempdir.Dir) (*P
 	if err := withoutRoot(initdb, dir.Path(), "postgres", "nobody"); err != nil {
 		return nil, err
 	}
-	return p, runChild(ctx, initdb)
+	return p, createData(ctx, initdb, data)
 }
 
 // postgresPrograms returns the directory of initdb, postgres and psql.
@@ -85,6 +86,9 @@ func PostgresURL(address string) string {
 func queryPostgres(ctx context.Context, address, sql string) (string, error) {
 	programs, err := postgresPrograms()
 	if err != nil {
+		return "", err
+	}
+	if err := checkListening(ctx, address); err != nil {
 		return "", err
 	}
 	return runClient(ctx, filepath.Join(programs, "psql"),

@@ -51,6 +51,8 @@ type Process struct {
 	// create creates a namespace. It is nil if clients need none.
 	create func(ctx context.Context, address, namespace string) error
 	quit   os.Signal // requests a graceful shutdown
+	// abort ends the server without saving its data, for Stop. It is nil if quit is as quick.
+	abort os.Signal
 	// now asks the server at address for its wall clock. It is nil if the clock cannot be set.
 	now func(ctx context.Context, address string) (time.Time, error)
 
@@ -222,6 +224,9 @@ func (p *Process) Kill() {
 func (p *Process) Stop() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.abort != nil {
+		p.quit = p.abort
+	}
 	p.shutdown()
 	p.stopped = true
 	for _, socket := range p.sockets {
