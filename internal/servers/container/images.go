@@ -50,7 +50,7 @@ var (
 	// writes need a replica set.
 	mongoDBImage = image{
 		server: "mongodb", reference: "mongo:8.0.17", port: 27017,
-		command:   []string{"mongod", "--replSet", "rs0", "--bind_ip_all"},
+		command:   []string{"mongod", "--replSet", "rs0", "--bind_ip_all", "--setParameter", local.MongoDBQuickExpiry},
 		tmpfs:     []string{"/data/db", "/data/configdb"},
 		readyLine: "Waiting for connections",
 		variable:  local.MongoDBVariable,

@@ -21,6 +21,10 @@ var etcdPackage = condaPackage{
 // Etcd is the kind "etcd".
 var Etcd = Kind{Name: "etcd", Variable: EtcdVariable, Install: etcdPackage.get, locate: etcdPackage.find, prepare: prepareEtcd}
 
+// etcdElectionTimeout is in milliseconds. etcd extends a lease to one and a half times that, in whole seconds, so the
+// default of 1000 makes a ttl of 1 s last 2 s. A single member cannot lose an election, however short the timeout is.
+const etcdElectionTimeout = "500"
+
 // prepareEtcd returns a single member, named after its directory, which syncs every write.
 func prepareEtcd(_ context.Context, program string, dir *tempdir.Dir) (*Process, error) {
 	name := filepath.Base(dir.Path())
@@ -32,7 +36,7 @@ func prepareEtcd(_ context.Context, program string, dir *tempdir.Dir) (*Process,
 			cmd := exec.Command(program, "--name", name, "--data-dir", filepath.Join(dir.Path(), "data"),
 				"--listen-client-urls", url, "--advertise-client-urls", url,
 				"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL, "--initial-cluster", name+"="+peerURL,
-				"--logger", "zap", "--log-level", "error")
+				"--election-timeout", etcdElectionTimeout, "--logger", "zap", "--log-level", "error")
 			// etcd refuses to start if a variable conflicts with a flag.
 			cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD_") })
 			return cmd, nil

@@ -20,6 +20,10 @@ import (
 // mongoDBSet is the name of the replica sets that this package initiates.
 const mongoDBSet = "rs0"
 
+// MongoDBQuickExpiry is the parameter that makes MongoDB remove expired documents every second. With the default of a
+// minute, a lease that rests on a TTL index lasts up to a minute longer than it says.
+const MongoDBQuickExpiry = "ttlMonitorSleepSecs=1"
+
 var mongoDBPackage = condaPackage{
 	server: "mongodb", title: "MongoDB", version: "8.0.23", program: "mongod", size: "100 MB",
 	places: []string{ // of Homebrew and the Windows installer
@@ -58,7 +62,7 @@ func mongod(program string, dir *tempdir.Dir, primary bool) *Process {
 		command: func(port int) (*exec.Cmd, error) {
 			args := []string{"--port", strconv.Itoa(port), "--bind_ip", "127.0.0.1", "--dbpath", dir.Path(),
 				"--oplogSize", "64", "--journalCommitInterval", "5", "--wiredTigerCacheSizeGB", "0.25",
-				"--setParameter", "diagnosticDataCollectionEnabled=false"}
+				"--setParameter", "diagnosticDataCollectionEnabled=false", "--setParameter", MongoDBQuickExpiry}
 			if primary {
 				args = append(args, "--replSet", mongoDBSet)
 			}

@@ -23,7 +23,7 @@ import (
 )
 
 // DefaultTTL is the ttl of a Target that sets none. A short ttl saves time, because measuring a
-// failover takes about one ttl. Two seconds is the shortest lease that etcd grants.
+// failover takes about one ttl. Two seconds is the shortest lease that etcd grants by default.
 const DefaultTTL = 2 * time.Second
 
 // DefaultSamples is the default number of samples in a cell. It is enough for a 99th percentile. A
