@@ -35,8 +35,6 @@ type Lab struct {
 
 	// names counts the lock names that live runs have used; see Driver.NewLock.
 	names atomic.Int64
-	// memory is the result of Memory, in bytes.
-	memory atomic.Uint64
 	// Every live run holds the mutex "using" while it uses the server. Most runs hold it for
 	// reading. A run whose fault hits the server holds it exclusively, because that fault would
 	// disturb every other run.
@@ -184,12 +182,7 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 		// The fault will also break the connections of the idle clients, so they cannot be reused.
 		defer lab.StopIdle()
 	}
-	err = st.play(ctx, s, &lab.names, func() {
-		<-lab.starts
-		if lab.Memory() == 0 {
-			lab.memory.Store(st.world.(*world.Live).Memory())
-		}
-	})
+	err = st.play(ctx, s, &lab.names, func() { <-lab.starts })
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
 }
 
@@ -284,11 +277,6 @@ func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, lab.Backends)
 	return redact.FromProcess().Error(err)
 }
-
-// Memory returns how many bytes the process of client 0 used after its warm-up. Callers use the
-// number to decide how many runs to play at once. The number is measured only once, and is 0 until
-// then. It stays 0 if clients have no processes of their own.
-func (lab *Lab) Memory() uint64 { return lab.memory.Load() }
 
 // StopIdle stops the clients that were kept for reuse. It does not affect runs in progress.
 func (lab *Lab) StopIdle() {

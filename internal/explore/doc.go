@@ -20,6 +20,6 @@
 //   - A baseline is a file with the IDs of known findings, which do not fail a run.
 //
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
-// and how often, queue.go and window.go how many run side by side, failure.go when a symptom counts,
+// and how often, queue.go and package limiter when they start, failure.go when a symptom counts,
 // and shrink.go and findings.go what is reported. meter.go and pace.go tell how far a run has got.
 package explore

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -22,6 +23,9 @@ type Config struct {
 	// Remote, if set, plays the probes. Run then starts no server, and only plans and checks the
 	// probes.
 	Remote Remote
+	// Limiter, if set, decides when a probe may start on this host. Calls of Run that overlap should
+	// have the same one, so that they take turns. By default, Run has a limiter of its own.
+	Limiter *limiter.Limiter
 	// Strict makes every limitation and warning a violation.
 	Strict bool
 	// Accepted lists the IDs of known failures, usually from a baseline. They do not fail the run.
@@ -157,12 +161,14 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 	}
 	switch {
 	case e.simulated():
-		e.queue.window.size = simulations
+		e.queue.width = func() int { return simulations }
 		e.queue.inOrder = true
 	case c.Remote != nil:
-		e.queue.remote = c.Remote
+		e.queue.width = c.Remote.Capacity
+	case c.Limiter != nil:
+		e.queue.share = c.Limiter.NewShare()
 	default:
-		e.queue.host = newHost()
+		e.queue.share = limiter.New().NewShare()
 	}
 	return e
 }
@@ -181,7 +187,7 @@ func (e *engine) addRun(x *entry, r run) {
 // newRun counts r as ended, and returns it as a run. began is the value of e.ended when r began.
 func (e *engine) newRun(r *executor.Result, began int) run {
 	e.ended++
-	return run{Result: r, began: began, ended: e.ended, overloaded: e.queue.window.overloaded()}
+	return run{Result: r, began: began, ended: e.ended, overloaded: e.queue.overloaded}
 }
 
 func (e *engine) Forget(p workload.Planned) {
@@ -236,21 +242,6 @@ func (e *engine) Measuring(what string) {
 	e.progress()
 }
 
-func (e *engine) Workers(at executor.Placement) int {
-	if e.Remote != nil {
-		return e.Remote.Capacity()
-	}
-	return e.player.workers(e.scenarioOf(script.Probe{}), at)
-}
-
-func (e *engine) RampUp() {
-	if e.player.Isolated() {
-		e.queue.window.startAt(e.Workers(executor.Fresh))
-	} else {
-		e.queue.window.widen()
-	}
-}
-
 // playFunc returns a function that plays and checks the probe of s as a says, on this host or on a
 // worker. That function may run on any goroutine.
 func (e *engine) playFunc(s scenario.Scenario, a workload.Assignment) func(context.Context) report {
@@ -274,7 +265,7 @@ func (e *engine) newJob(a workload.Assignment, done func(*executor.Result, error
 func (e *engine) newJobOf(s scenario.Scenario, a workload.Assignment, done func(*executor.Result, error) error) *job {
 	return &job{
 		Assignment: a,
-		limit:      e.player.limit(s, a),
+		request:    e.player.request(a),
 		play:       e.playFunc(s, a),
 		done: func(r *executor.Result, err error) error {
 			if r != nil && r.Outcome.Stray != "" {

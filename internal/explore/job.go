@@ -3,13 +3,16 @@ package explore
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // A job is one run of a probe that is waiting in the queue or in progress.
@@ -17,8 +20,8 @@ type job struct {
 	workload.Assignment
 	// order is the job's place in the queue, for slices.Compare.
 	order []int
-	// limit is how many jobs of its lane may run side by side, including this one.
-	limit int
+	// request says under which conditions the job may start.
+	request limiter.Request
 	// wanted, if set, is called just before the job starts. If it returns false, the job is dropped.
 	wanted func() bool
 	// started is when the job of a planned probe started. It is zero while the job waits.
@@ -38,7 +41,7 @@ type report struct {
 	// result is the checked run. With an error, it has what happened until then, or is nil.
 	result *executor.Result
 	err    error
-	// overloaded is set by a Worker whose host was overloaded when the job ended.
+	// overloaded is set if the host was overloaded during the job; see limiter.Place.Leave.
 	overloaded bool
 	// played is set by a Worker, and says which job it has played; see describeJob.
 	played string
@@ -49,7 +52,7 @@ type player struct{ workload.Player }
 
 // newPlayer returns the player of the workload w, for the subject and the backend of s.
 func newPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) player {
-	setting := workload.Setting{Subject: subject, Backend: s.Backend, Backends: backends, Busy: BusyHost()}
+	setting := workload.Setting{Subject: subject, Backend: s.Backend, Backends: backends}
 	return player{w.NewPlayer(setting)}
 }
 
@@ -73,23 +76,40 @@ func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assign
 	return r, err
 }
 
-// workers returns how many probes like that of s may run side by side on this host.
-func (p player) workers(s scenario.Scenario, at executor.Placement) int {
-	if scenario.Simulated(s.Backend) {
-		return simulations
-	}
-	return p.Workers(s, at)
+// request returns what the limiter must know about the assignment a.
+func (p player) request(a workload.Assignment) limiter.Request {
+	lane := p.Lane(a.Probe)
+	return limiter.Request{Alone: lane == workload.AloneLane, Serial: lane == workload.ServerLane, Retries: a.Retries}
 }
 
-// limit returns how many jobs may run side by side in the lane of a, whose scenario is s.
-func (p player) limit(s scenario.Scenario, a workload.Assignment) int {
-	switch {
-	case a.Samples > 0: // a measurement leaves the host room, because load would lengthen its times
-		return max(1, min(a.Samples, p.workers(s, a.Placement)/2))
-	case a.Lane == workload.ServerLane:
-		return 1
-	case a.Lane == workload.ProcessLane:
-		return p.workers(s, executor.Reused)
+// outcomeOf returns what the checked run r says about the load of the host and the server. r may be nil.
+func outcomeOf(r *executor.Result) limiter.Outcome {
+	if r == nil {
+		return limiter.Outcome{}
 	}
-	return p.workers(s, a.Placement)
+	unknown := r.Outcome.Status == executor.ProbeUnknown
+	stalled := workload.Stalled(r)
+	return limiter.Outcome{
+		Starved:   unknown && (stalled || slices.ContainsFunc(r.Verdict.Symptoms, isUndecided)),
+		Smooth:    !unknown && !stalled,
+		Latency:   latency(r),
+		Tolerance: timing.Congestion(r.Params.RequestTimeout),
+	}
+}
+
+// latency returns the time within which the server answered the fastest quarter of the requests of
+// r, or 0 if it answered none. The slower requests say nothing about the load, because some wait at
+// the server by design, as a blocking acquire does.
+func latency(r *executor.Result) time.Duration {
+	var all []time.Duration
+	for _, q := range r.Requests {
+		if q.Fault == "" && q.Delivered > 0 && q.Answered > 0 {
+			all = append(all, q.Answered-q.Delivered)
+		}
+	}
+	if len(all) == 0 {
+		return 0
+	}
+	slices.Sort(all)
+	return all[len(all)/4]
 }

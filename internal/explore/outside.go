@@ -53,7 +53,7 @@ func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) 
 	// later calls, which their errors must not end.
 	abandoned := false
 	for i, p := range probes {
-		a := workload.Assignment{Probe: p, Placement: e.Placement, Retries: 2 * retry, Samples: len(probes)}
+		a := workload.Assignment{Probe: p, Placement: e.Placement, Retries: 2 * retry, Sample: true}
 		j := e.newJob(a, func(r *executor.Result, err error) error {
 			e.addSample(report{result: r, err: err}, began)
 			results[i] = r

@@ -28,7 +28,7 @@ func (e *engine) Preview(probes []script.Probe) {
 		}
 		s := e.scenario
 		s.Probe = &p
-		a := workload.Assignment{Probe: p, Placement: e.Placement, Lane: workload.ProcessLane}
+		a := workload.Assignment{Probe: p, Placement: e.Placement}
 		began := e.ended
 		j := e.newJobOf(s, a, func(r *executor.Result, err error) error {
 			e.addPreview(report{result: r, err: err}, began)

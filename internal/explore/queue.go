@@ -1,54 +1,16 @@
 package explore
 
-// This file runs jobs side by side. Two things limit how many: the window (window.go), which follows
-// the load of the host, and the lanes (workload.Lane), each of which has a limit of its own.
+// This file runs jobs side by side. It starts them in the order of the queue, whenever the limiter has
+// room for one.
 
 import (
 	"context"
-	"runtime"
+	"errors"
 	"slices"
+	"time"
 
-	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 )
-
-// A host decides which jobs may run side by side on this machine. It is not safe for concurrent use.
-type host struct {
-	window window
-	// running counts the jobs in progress in each lane.
-	running [workload.Lanes]int
-}
-
-func newHost() host { return host{window: newWindow(runtime.GOMAXPROCS(0), new(cpuMeter).load)} }
-
-// admits reports whether a job with the assignment a may start beside the running jobs, if its lane
-// takes limit jobs. It does not ask whether the window has room.
-func (h *host) admits(a workload.Assignment, limit int) bool {
-	all := h.window.open
-	// A job in new processes is there to confirm a failure, which it cannot do during an overload.
-	confirms := a.Placement == executor.Fresh
-	switch {
-	case h.running[a.Lane] >= limit, confirms && h.window.overloaded():
-		return false
-	case a.Retries > 0 && all >= max(1, limit>>a.Retries):
-		return false
-	case a.Lane == workload.AloneLane:
-		return h.running[workload.AloneLane] == all
-	}
-	return h.running[workload.AloneLane] == 0
-}
-
-// enter counts a job of the lane l as running.
-func (h *host) enter(l workload.Lane) {
-	h.running[l]++
-	h.window.enter()
-}
-
-// leave counts a job of the lane l as ended. r is the job's result, or nil if it has none.
-func (h *host) leave(l workload.Lane, r *executor.Result) {
-	h.running[l]--
-	h.window.leave(r)
-}
 
 // A completion is a job that has ended, with its results.
 type completion struct {
@@ -58,10 +20,11 @@ type completion struct {
 
 // A queue runs jobs side by side, as many as the host can take. It is not safe for concurrent use.
 type queue struct {
-	host
-	// remote, if set, plays the jobs. Only its capacity then limits them here, because each of its
-	// workers applies the limits of its own host.
-	remote Remote
+	// share admits the jobs that are played on this host. It is nil if width is set.
+	share *limiter.Share
+	// width, if set, returns how many jobs may run side by side, and nothing else limits them. It is for
+	// simulations, and for a Remote, each of whose workers has a limiter of its own.
+	width func() int
 	// inOrder makes jobs complete in the order of their start, so that a simulation always has the same result.
 	inOrder bool
 
@@ -70,6 +33,9 @@ type queue struct {
 	// completions has a channel for each running job, on which that job reports its end. Unless
 	// inOrder is set, all are the same channel, so that the first job to end is received first.
 	completions []chan completion
+	// overloaded is set while the function "done" or "late" is called for a job during which the host
+	// was overloaded.
+	overloaded bool
 }
 
 // push adds j to the waiting jobs.
@@ -87,42 +53,90 @@ func (q *queue) hurry(j *job) {
 	}
 }
 
-// step starts the waiting jobs for which there is room, waits for one job to end, and calls that
-// job's done. It returns the error of done, or the cause of ctx if that has ended. It does not wait
-// if no job is running.
+// step starts the waiting jobs as room for them appears, until one job ends. It then calls that job's
+// done. It returns the error of done, or the cause of ctx if that has ended. It does not wait if no job
+// is running or waiting.
 func (q *queue) step(ctx context.Context) error {
-	if q.remote != nil {
-		q.window.size = float64(q.remote.Capacity())
-	}
-	for i := 0; i < len(q.waiting) && q.window.hasRoom() && ctx.Err() == nil; {
-		j := q.waiting[i]
-		if q.remote == nil && !q.admits(j.Assignment, j.limit) {
-			if j.Samples > 0 { // no other job may get ahead of a measurement
-				break
-			}
-			i++
-			continue
-		}
-		q.waiting = slices.Delete(q.waiting, i, i+1)
-		if j.wanted == nil || j.wanted() {
-			q.start(ctx, j)
-		}
-	}
-	if len(q.completions) == 0 {
+	c, ok := q.next(ctx)
+	if !ok {
 		return context.Cause(ctx)
 	}
-	c := <-q.completions[0]
-	q.completions = q.completions[1:]
-	defer q.leave(c.Lane, c.result)
-	if c.overloaded {
-		// Let done see the overload of the worker's host. The deferred leave ends it.
-		q.window.suspect = 1
-	}
+	q.overloaded = c.overloaded
+	defer func() { q.overloaded = false }()
 	if ctx.Err() != nil {
 		q.endLate(c)
 		return context.Cause(ctx)
 	}
 	return c.done(c.result, c.err)
+}
+
+// next starts jobs until one ends, and returns its completion. ok is false if no job is running, and
+// none is left to start.
+func (q *queue) next(ctx context.Context) (c completion, ok bool) {
+	// Room may appear at any time, and not only when one of our jobs ends.
+	var poll <-chan time.Time
+	if q.share != nil {
+		defer q.share.Withdraw()
+		poll = time.Tick(limiter.Poll)
+	}
+	for {
+		q.startJobs(ctx)
+		var completed chan completion
+		if len(q.completions) > 0 {
+			completed = q.completions[0]
+		} else if len(q.waiting) == 0 || ctx.Err() != nil {
+			return completion{}, false
+		}
+		select {
+		case c = <-completed:
+			q.completions = q.completions[1:]
+			return c, true
+		case <-poll:
+			q.share.Observe()
+		}
+	}
+}
+
+// startJobs starts the waiting jobs for which there is room now, from the front of the queue. It passes
+// over a job only if that job cannot run beside those in progress. It never passes over a sample, which
+// might otherwise wait for the whole plan.
+func (q *queue) startJobs(ctx context.Context) {
+	for i := 0; i < len(q.waiting) && ctx.Err() == nil; {
+		j := q.waiting[i]
+		place, err := q.admit(j)
+		if errors.Is(err, limiter.ErrExcluded) && !j.Sample {
+			i++
+			continue
+		}
+		if err != nil {
+			return
+		}
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+		if j.wanted == nil || j.wanted() {
+			q.start(ctx, j, place)
+		} else if place != nil {
+			place.Cancel()
+		}
+	}
+}
+
+// admit is like limiter.Share.Admit. The place is nil if q has no share.
+func (q *queue) admit(j *job) (*limiter.Place, error) {
+	if q.share != nil {
+		return q.share.Admit(j.request)
+	}
+	if len(q.completions) >= q.width() {
+		return nil, limiter.ErrNoRoom
+	}
+	return nil, nil
+}
+
+// widest returns how many jobs can run side by side, as far as that is known.
+func (q *queue) widest() int {
+	if q.share != nil {
+		return q.share.Width()
+	}
+	return q.width()
 }
 
 // endLate passes the results of c to the function "late" of its job, if it has one. In a simulation
@@ -134,8 +148,9 @@ func (q *queue) endLate(c completion) {
 	}
 }
 
-// start plays j on a new goroutine, which ends once step or clear has received its completion.
-func (q *queue) start(ctx context.Context, j *job) {
+// start plays j on a new goroutine, which ends once step or clear has received its completion. That
+// goroutine gives up the place, if there is one, so that other engines need not wait for this one.
+func (q *queue) start(ctx context.Context, j *job, place *limiter.Place) {
 	var completed chan completion
 	if q.inOrder || len(q.completions) == 0 {
 		completed = make(chan completion)
@@ -143,18 +158,24 @@ func (q *queue) start(ctx context.Context, j *job) {
 		completed = q.completions[0]
 	}
 	q.completions = append(q.completions, completed)
-	q.enter(j.Lane)
-	go func() { completed <- completion{j, j.play(ctx)} }()
+	go func() {
+		r := j.play(ctx)
+		if place != nil {
+			r.overloaded = place.Leave(outcomeOf(r.result))
+		}
+		completed <- completion{j, r}
+	}()
 }
 
 // clear drops the waiting jobs, and waits for the running ones. Their results go to endLate, and
 // not to their function "done".
 func (q *queue) clear() {
 	for _, completed := range q.completions {
-		q.endLate(<-completed)
-		q.window.leave(nil)
+		c := <-completed
+		q.overloaded = c.overloaded
+		q.endLate(c)
 	}
+	q.overloaded = false
 	q.waiting = nil
 	q.completions = nil
-	q.running = [workload.Lanes]int{}
 }

@@ -67,21 +67,14 @@ func (e *engine) enqueue(x *entry) {
 	case x.lane >= workload.LongLane:
 		part = slowProbes
 	}
-	// A job runs in the main lane, unless it needs the host, the second server, or more processes
-	// than the other jobs do.
-	a := workload.Assignment{Probe: x.probe, Placement: at, Retries: retries}
-	switch {
-	case x.lane == workload.AloneLane:
-		a.Lane = workload.AloneLane
+	if x.lane == workload.AloneLane {
 		part = lastRuns
-	case x.lane == workload.ServerLane:
-		a.Lane = workload.ServerLane
-	case x.lane == workload.ProcessLane && e.Placement == executor.Shared, at == executor.Fresh && !e.player.Isolated():
-		a.Lane = workload.ProcessLane
 	}
+	a := workload.Assignment{Probe: x.probe, Placement: at, Retries: retries}
 	x.job = e.newJob(a, func(r *executor.Result, err error) error { return e.record(x, r, err) })
 	x.began = e.ended
 	x.job.order = append([]int{part}, x.order...)
+	x.job.request.Urgent = part == confirmations
 	x.job.wanted = func() bool {
 		x.began = e.ended
 		x.job.started = time.Now()
@@ -151,8 +144,11 @@ func (e *engine) retries(x *entry) bool {
 		return false
 	}
 	last := func(x *entry) bool { return countUndecided(x.runs) >= maxUndecided-1 }
-	return !last(x) || len(filter(e.entries, last)) <= e.Workers(executor.Reused)
+	return !last(x) || len(filter(e.entries, last)) <= max(usualWidth, e.queue.widest())
 }
+
+// usualWidth is how many probes with processes of their own can run at once on a small host.
+const usualWidth = 16
 
 // maxFailedStarts is the number of runs in a row whose clients or server may fail to start. The run
 // then ends, because the remaining probes would fail too.
@@ -163,7 +159,6 @@ const maxFailedStarts = 20
 func (e *engine) record(x *entry, r *executor.Result, err error) error {
 	e.spans = append(e.spans, span{x.job.started, time.Now()})
 	x.job = nil
-	overloaded := e.queue.window.overloaded()
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
 	case errors.Is(err, workload.ErrWrongKind):
@@ -186,7 +181,7 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 		r = e.unknown(x, r, err)
 		// Unless the load explains the failure, no later run makes up for it. Otherwise a lock that
 		// fails to start now and then would pass.
-		if !overloaded {
+		if !e.queue.overloaded {
 			x.suspect = r
 			e.failedStarts++
 		}

@@ -35,7 +35,7 @@ func stage(t *testing.T, e *engine, runs []staged) *Summary {
 		if x.job == nil {
 			t.Fatalf("the probe ran %d times, want %d", i, len(runs))
 		}
-		e.queue.window.suspect = rank(r.overloaded)
+		e.queue.overloaded = r.overloaded
 		if err := errors.Join(e.record(x, e.resultOf(x.probe, r.symptoms...), r.err), e.review()); err != nil {
 			t.Fatal(err)
 		}
@@ -117,9 +117,9 @@ func TestSightingsInDifferentProbesAddUp(t *testing.T) {
 			if !c.together {
 				e.enqueue(x)
 			}
-			e.queue.window.suspect = rank(c.overloaded)
+			e.queue.overloaded = c.overloaded
 			err = errors.Join(err, e.record(x, e.resultOf(x.probe, late), nil), e.review())
-			e.queue.window.suspect = 0
+			e.queue.overloaded = false
 			for x.job != nil && !c.interrupted {
 				err = errors.Join(err, e.record(x, e.resultOf(x.probe), nil), e.review())
 			}

@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 
-	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/registry"
@@ -27,19 +26,13 @@ type Worker struct {
 	players map[string]player
 	// bases has the scenario that all probes of a subject share, by the subject's name.
 	bases map[string]scenario.Scenario
-
-	// mu guards host.
-	mu   sync.Mutex
-	host host
-	// ended is signaled when a job has ended, so that the waiting jobs look for room again.
-	ended sync.Cond
+	// share admits the probes of all subjects, in the order in which they arrive.
+	share *limiter.Share
 }
 
 // NewWorker returns a Worker without subjects. The caller must call Close.
 func NewWorker() *Worker {
-	w := &Worker{players: map[string]player{}, bases: map[string]scenario.Scenario{}, host: newHost()}
-	w.ended.L = &w.mu
-	return w
+	return &Worker{players: map[string]player{}, bases: map[string]scenario.Scenario{}, share: limiter.New().NewShare()}
 }
 
 // Add lets w play the probes of a Run that has the same arguments. It fails if the server does not
@@ -54,7 +47,7 @@ func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.S
 		return nil
 	}
 	// Start and stop the kind of server that the probes will need.
-	subject.RealServer = subject.RealServer || p.Isolated()
+	subject.RealServer = subject.RealServer || subject.Application != nil
 	s.Probe = &script.Probe{Script: script.Once}
 	server, err := world.OpenServer(ctx, subject, s, backends)
 	if err != nil {
@@ -75,44 +68,20 @@ func (w *Worker) Play(ctx context.Context, job []byte, started func()) ([]byte, 
 	if !known {
 		return nil, fmt.Errorf("a probe is for %q, which is not the subject of this worker", a.Subject)
 	}
-	if a.Lane < 0 || a.Lane >= workload.Lanes {
-		return nil, fmt.Errorf("a probe has the unknown lane %d", a.Lane)
-	}
 	s := w.bases[a.Subject]
 	s.Probe = &a.Probe
-	w.enter(p, s, a)
+	place, err := w.share.Wait(ctx, p.request(a))
+	if err != nil {
+		return nil, err
+	}
 	started()
 	r := report{played: describeJob(s)}
 	r.result, r.err = p.play(ctx, s, a)
-	r.overloaded = w.leave(a, r.result)
+	r.overloaded = place.Leave(outcomeOf(r.result))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	return r.encode()
-}
-
-// enter waits until the host admits the assignment a, whose scenario is s, and counts it as running.
-// The wait ends, because an idle host admits any job.
-func (w *Worker) enter(p player, s scenario.Scenario, a workload.Assignment) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if p.Isolated() {
-		w.host.window.startAt(p.workers(s, a.Placement))
-	}
-	for !w.host.window.hasRoom() || !w.host.admits(a, p.limit(s, a)) {
-		w.ended.Wait()
-	}
-	w.host.enter(a.Lane)
-}
-
-// leave ends a job, and reports whether it ran during an overload.
-func (w *Worker) leave(a workload.Assignment, r *executor.Result) (overloaded bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	overloaded = w.host.window.overloaded()
-	w.host.leave(a.Lane, r)
-	w.ended.Broadcast()
-	return overloaded
 }
 
 // Close stops the clients and servers. No Play may be in progress.

@@ -122,15 +122,6 @@ type Explorer interface {
 	// Forget drops the runs of a planned probe and their failures, so that the probe starts over.
 	Forget(Planned)
 
-	// Workers returns how many probes may run side by side, on all hosts together. The number may
-	// depend on the given Placement, which says whether the probes start new processes for their
-	// clients, or reuse processes.
-	Workers(at executor.Placement) int
-	// RampUp lets many probes start at once. Without RampUp, the number of running probes grows
-	// gradually, so as not to overload the host. A workload calls RampUp if that caution is not
-	// needed. For example, its probes may put little load on the host. Or its [Player] may already
-	// hold probes back while the host is busy; see Player.Isolated.
-	RampUp()
 	// Notify shows a message to the user at once.
 	Notify(message string)
 	// Measuring tells the user what the workload is about to measure, in at most 40 characters, such

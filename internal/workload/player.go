@@ -24,15 +24,6 @@ type Player interface {
 	Play(ctx context.Context, s scenario.Scenario, a Assignment) (*executor.Result, error)
 	// Lane returns the Lane in which the given probe must run.
 	Lane(script.Probe) Lane
-	// Workers returns how many probes like s.Probe may run side by side against a real server. The
-	// second parameter says which clients of those probes get new processes.
-	Workers(s scenario.Scenario, at executor.Placement) int
-	// Isolated reports whether every probe starts a real server and new processes of its own.
-	//
-	// Normally package explore spares the host: it starts only a few probes at first, and more as
-	// those run smoothly. For an isolated player, it at once starts as many as Workers allows. The
-	// Play method of such a player must therefore wait while the host is busy.
-	Isolated() bool
 	// StopIdle stops the clients that earlier probes have left for reuse.
 	StopIdle()
 	// Close stops the player's servers and processes. No Play may be in progress.
@@ -47,8 +38,6 @@ type Setting struct {
 	Backend string
 	// Backends lists the available real backends. It includes Backend, unless Backend is simulated.
 	Backends []backend.Kind
-	// Busy reports whether the host has no CPU time to spare. It is not safe for concurrent use.
-	Busy func() bool
 }
 
 // An Assignment says which probe to play, and under which conditions. A worker, which is another
@@ -61,15 +50,11 @@ type Assignment struct {
 	Probe script.Probe
 	// Placement says which clients may use processes that have served other probes.
 	Placement executor.Placement
-	// Lane is the lane in which the probe runs.
-	Lane Lane
 	// Retries counts the earlier runs of the probe that ended without a verdict. A busy host may have
 	// spoiled those runs. So each retry halves the number of probes that may run beside this one.
 	Retries int
-	// Samples is positive only if the run is a sample, that is, part of a measurement of the subject.
-	// It is then the number of probes that were passed to Explorer.Measure together. No more than that
-	// many run side by side, because a busy host would lengthen the measured times.
-	Samples int
+	// Sample is set if the run is part of a measurement of the subject.
+	Sample bool
 	// TriesSharing turns the assignment into a question: can one process host clients of several
 	// probes at once? Player.Play then tests that instead of playing the probe. It returns no result,
 	// and a nil error means yes. A player gets such an assignment only if its own workload asks the
@@ -77,8 +62,8 @@ type Assignment struct {
 	TriesSharing bool
 }
 
-// A Lane is a class of probes that need the same resource. Each lane has its own limit on how many
-// probes run side by side.
+// A Lane is a class of probes that need the same resource. ServerLane and AloneLane restrict which probes
+// may run side by side. The other lanes affect only the order of the probes.
 type Lane int
 
 // The lanes. The probes of LongLane, ServerLane and AloneLane are slow, so package explore does not
@@ -90,24 +75,13 @@ const (
 	ProcessLane
 	// LongLane is for the probes that last for many ttls.
 	LongLane
-	// ServerLane is for the probes that disturb the server, for example by restarting it. The lane
-	// is used only if the player has a second server for such probes. They run one at a time.
+	// ServerLane is for the probes that need a server to themselves, and must take turns at the same one.
+	// For example, they restart a second server that the player keeps for such probes. They run one at
+	// a time.
 	ServerLane
 	// AloneLane is for the probes that take all CPU time, or disturb the server that all probes
 	// share. No probe of another lane runs beside them.
 	AloneLane
-	// Lanes is the number of lanes.
-	Lanes
-)
-
-const (
-	// WorkersPerCPU is how many probes can run side by side on one CPU. The number is for a real
-	// server, a lease of one second, and a process for each client. Such probes spend most of their
-	// time waiting.
-	WorkersPerCPU = 8
-	// MaxWorkers is the most probes that run side by side on one server. It bounds the connections
-	// to that server.
-	MaxWorkers = 96
 )
 
 // ErrNoServer is the error with which Player.Play answers no to Assignment.TriesSharing if the

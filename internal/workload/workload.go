@@ -134,9 +134,5 @@ func (p funcPlayer) Play(ctx context.Context, s scenario.Scenario, _ Assignment)
 
 func (funcPlayer) Lane(script.Probe) Lane { return MainLane }
 
-// Workers returns MaxWorkers. Fewer probes may run at once if the host is busy.
-func (funcPlayer) Workers(scenario.Scenario, executor.Placement) int { return MaxWorkers }
-
-func (funcPlayer) Isolated() bool { return false }
-func (funcPlayer) StopIdle()      {}
-func (funcPlayer) Close() error   { return nil }
+func (funcPlayer) StopIdle()    {}
+func (funcPlayer) Close() error { return nil }

@@ -143,7 +143,7 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 	})
 }
 
-// probePrefetch lets a worker go on while some probes wait for a server or a process of their own.
+// probePrefetch lets a worker go on while some probes wait for a server of their own, or for a quieter host.
 const probePrefetch = 8
 
 // work has w play probes, if its sweep is for the subject of the flags.

@@ -377,15 +377,6 @@ func (l *Live) Facts() (f Facts) {
 	return f
 }
 
-// Memory returns how many bytes of memory the child process of client 0 uses, or 0 if the client
-// has no child process. If the process is shared, that includes the memory of its other clients.
-func (l *Live) Memory() uint64 {
-	if process := l.slots[0].program.ownProcess(); process != nil {
-		return process.Memory()
-	}
-	return 0
-}
-
 // Connect opens an additional connection to the store, through the proxy of client 0. The caller
 // must close the connection.
 func (l *Live) Connect() (*backend.Connection, error) {

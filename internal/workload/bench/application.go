@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
@@ -54,20 +54,24 @@ func (c FailoverConfig) validateApplication() error {
 }
 
 // applicationFuncs returns two functions from package leader or package tasks, depending on the
-// kind of run. The first runs the probe that a scenario describes. The second crashes a replica in
-// a run of its own, and stores in the application's profile how long the other replicas took to
-// take over.
-func (c FailoverConfig) applicationFuncs(
-	ctx context.Context, kind history.Kind, l *replica.Limiter,
-) (replica.PlayFunc, replica.CrashFunc) {
+// kind of run. The first runs the probe that a scenario describes, as soon as the host has room for it.
+// The second crashes a replica in a run of its own, and stores in the application's profile how long the
+// other replicas took to take over.
+func (c FailoverConfig) applicationFuncs(ctx context.Context, kind history.Kind) (replica.PlayFunc, replica.CrashFunc) {
 	play := leader.Play
 	measureCrash := leader.MeasureCrash
 	if kind == history.KindTasks {
 		play = tasks.Play
 		measureCrash = tasks.MeasureCrash
 	}
+	share := limiter.New().NewShare()
 	return func(s scenario.Scenario) (*executor.Result, error) {
-		return play(ctx, c.Subject.Application, s, c.Backends, l)
+		place, err := share.Wait(ctx, limiter.Request{Serial: replica.Collide(c.Subject.Application, s.Backend)})
+		if err != nil {
+			return nil, err
+		}
+		defer place.Leave(limiter.Outcome{})
+		return play(ctx, c.Subject.Application, s, c.Backends)
 	}, measureCrash
 }
 
@@ -75,10 +79,9 @@ func (c FailoverConfig) applicationFuncs(
 // is a probe that makes one replica fail while it is working. The trials differ in their seeds,
 // which decide the exact moment of the failure.
 func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) error {
-	limiter := &replica.Limiter{Busy: explore.BusyHost()}
 	s := c.scenario(script.Roles)
 	s.Kind = registry.ForSubject(c.Subject).Kind()
-	play, measureCrash := c.applicationFuncs(ctx, s.Kind, limiter)
+	play, measureCrash := c.applicationFuncs(ctx, s.Kind)
 	s.Application = replica.WithoutSecrets(c.Subject.Application)
 	c.progress("measuring the application")
 	// Run the application without a fault and with a crash, to learn its timing (the profile).
@@ -114,13 +117,10 @@ func (b *benchmark) applicationFailover(ctx context.Context, c FailoverConfig) e
 		var t tally
 		var all sync.WaitGroup
 		errs := make([]error, cmp.Or(c.Samples, DefaultApplicationSamples))
-		room := make(chan struct{}, limiter.Workers(s)) // limits how many trials run at once
 		for trial := range errs {
 			s := s
 			s.Seed = uint64(trial)
-			room <- struct{}{}
 			all.Go(func() {
-				defer func() { <-room }()
 				r, err := play(s)
 				errs[trial] = err
 				if err == nil {

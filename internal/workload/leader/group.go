@@ -67,7 +67,6 @@ func (g *group) standBy(replicas ...*replica.Replica) {
 		r.Start()
 	}
 	if g.probe.Profile.Work.Job {
-		g.DoneStarting()
 		return
 	}
 	g.AwaitAsking(g.StartLimit()+g.probe.Profile.Work.Ready.D(), replicas)

@@ -22,7 +22,6 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 	"github.com/lockproof/lockproof/internal/workload/leader"
-	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -218,7 +217,7 @@ func TestSecretInLockName(t *testing.T) {
 		t.Errorf("measured %+v", s.Profile)
 	}
 	// A replay has only the masked pattern.
-	r, err := leader.Play(t.Context(), &a, s.Probes[0].Scenario, nil, new(replica.Limiter))
+	r, err := leader.Play(t.Context(), &a, s.Probes[0].Scenario, nil)
 	if err != nil || len(r.Requests) == 0 {
 		t.Errorf("the replay found no requests of the lock: %v", err)
 	}

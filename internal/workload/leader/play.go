@@ -21,9 +21,7 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. Many probes run side by side, so Play first waits until
-// the Limiter l finds that the host has room for another. Play's errors include those of
-// replica.Group.Play.
+// the caller must still pass to the checker. Play's errors include those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire. It is
 // executor.ProbeNoTakeover if the fault killed the leader or kept it from renewing, and yet no
@@ -32,14 +30,12 @@ import (
 // If the probe has no profile, Play makes the application's first run, and returns the measured
 // profile in the result's Scenario.Probe. That profile lacks the time of a takeover, which only a run
 // with a crash can show.
-func Play(
-	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
-) (*executor.Result, error) {
+func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
 	g, err := newGroup(app, s)
 	if err != nil {
 		return nil, err
 	}
-	r, err := g.Play(ctx, backends, l, replica.Hooks{
+	r, err := g.Play(ctx, backends, replica.Hooks{
 		Classifier: g.requests.Classifier,
 		ClassOf:    g.requests.classOf,
 		Script:     g.play,

@@ -295,7 +295,6 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 		// The victim is cut off from the server. Give it time to show whether it works regardless.
 		g.Until(timing.Start(measured.Startup.D(), g.lease), worked)
 	}
-	g.DoneStarting()
 	contender.Start()
 	switch {
 	case faultinfo.Instant(f) || !g.Fired():

@@ -31,9 +31,9 @@ func (Workload) Takes(subject subjects.Subject) bool {
 // workload.ErrWrongKind. Package explore then plays no further probes.
 func (Workload) NewPlayer(setting workload.Setting) workload.Player {
 	return replica.NewPlayer(setting, func(
-		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
+		ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind,
 	) (*executor.Result, error) {
-		r, err := Play(ctx, app, s, backends, l)
+		r, err := Play(ctx, app, s, backends)
 		if errors.Is(err, ErrTakesTurns) {
 			err = workload.WrongKind(err)
 		}

@@ -86,11 +86,6 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		return nil, err
 	}
 	e.measured = true
-	// The number of probes that run side by side normally grows gradually. Probes that share
-	// processes cost little to start, so let many start at once.
-	if e.Placement == executor.Shared {
-		e.RampUp()
-	}
 	sites := e.planScripts()
 	// So far the plan has only scripts without faults. If it has every name that the user has
 	// selected, no fault needs planning, and so the sites need not run. Keep just the first site, an

@@ -8,9 +8,7 @@ package library
 import (
 	"context"
 	"errors"
-	"runtime"
 	"strings"
-	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -67,7 +65,7 @@ func (l labs) Play(ctx context.Context, s scenario.Scenario, a workload.Assignme
 	if l.serverLab != nil && disturbsServer(*s.Probe) {
 		lab = l.serverLab
 	}
-	return Play(ctx, lab, l.subject, s, a.Placement, a.Samples > 0)
+	return Play(ctx, lab, l.subject, s, a.Placement, a.Sample)
 }
 
 func (l labs) Lane(p script.Probe) workload.Lane {
@@ -86,26 +84,6 @@ func (l labs) Lane(p script.Probe) workload.Lane {
 	}
 	return workload.MainLane
 }
-
-// maxMemory is how many bytes the clients' processes may use together, if each client has its own.
-const maxMemory = 1500 << 20
-
-// Workers returns how many probes may run side by side. If each client has a process of its own,
-// the host's CPUs and memory limit that number. Otherwise it is workload.MaxWorkers.
-func (l labs) Workers(s scenario.Scenario, at executor.Placement) int {
-	if at == executor.Shared || l.subject.Program == nil {
-		return workload.MaxWorkers
-	}
-	// A probe spends most of its time waiting, and its waits grow with the lease. So the longer the
-	// lease, the more probes can share a CPU. A takeover needs about one lease, so the measured time
-	// of a takeover serves as the lease's length.
-	leaseSeconds := int(max(1, s.Probe.Profile.Takeover.D()/time.Second))
-	byCPU := workload.WorkersPerCPU * runtime.GOMAXPROCS(0) * leaseSeconds
-	byMemory := int(max(1, maxMemory/max(1, l.lab.Memory()*script.Roles)))
-	return min(byCPU, byMemory, workload.MaxWorkers)
-}
-
-func (labs) Isolated() bool { return false }
 
 // StopIdle stops the idle clients of l.lab. l.serverLab has none, because a Lab stops its idle
 // clients after each probe that disturbs its server.

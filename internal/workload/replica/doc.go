@@ -66,7 +66,6 @@
 //	inherit.go      the variables that a command inherits from this process
 //	stores.go       the variables by which applications find their servers
 //	secrets.go      masks the secrets in an application's commands
-//	limiter.go      limits how many probes run side by side
 //	plan.go         the measuring and planning that all applications share
 //	workload.go     the parts of a workload.Workload that all applications share
 package replica

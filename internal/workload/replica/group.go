@@ -43,8 +43,6 @@ type Group struct {
 	lease time.Duration
 	// replicas has the replicas by their client numbers, such as script.Victim.
 	replicas []*Replica
-	// The function "started" tells the Limiter that the replicas have started; see DoneStarting.
-	started func()
 	// The field "command" is the process of the set-up command while that runs. Later it is a process
 	// of the load, which may have exited; see the method "shell". It is nil before either has started,
 	// and between the two. If the probe ends with a set-up error, the error's message includes the last
@@ -99,10 +97,6 @@ func (g *Group) Lock() { g.mu.Lock() }
 
 // Unlock undoes Lock.
 func (g *Group) Unlock() { g.mu.Unlock() }
-
-// DoneStarting tells the Limiter that the replicas have started, so that another probe may start. It
-// may be called more than once.
-func (g *Group) DoneStarting() { g.started() }
 
 // Fired reports whether the probe's fault has begun; see Arm.
 func (g *Group) Fired() bool { return g.fired.Load() }
@@ -244,8 +238,6 @@ func (g *Group) AwaitAsking(limit time.Duration, replicas []*Replica) {
 			g.Stop(ErrSlowStart)
 		}
 	}
-	// The costly part of the probe's start is over, so the Limiter may admit another probe.
-	g.started()
 }
 
 // StartHeld starts the given replicas so that their first requests reach the server at the same
@@ -286,7 +278,6 @@ func (g *Group) StartHeld(ready func() bool, replicas ...*Replica) {
 			break
 		}
 	}
-	g.started()
 }
 
 // Inject injects f, and returns a function that ends the fault. The function "fired", if not nil, is

@@ -110,7 +110,7 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 		} else {
 			e.Measuring("how the replicas work without a fault")
 		}
-		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Samples: 1})
+		r, err := e.PlayNow(ctx, workload.Assignment{Probe: *s.Probe, Sample: true})
 		switch {
 		case err != nil:
 		case s.Probe.HasFault():
@@ -156,7 +156,6 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	if err != nil {
 		return err
 	}
-	e.RampUp()
 	e.AdviseShorterLease(lease)
 	return e.RunAll(ctx)
 }

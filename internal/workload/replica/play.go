@@ -74,22 +74,18 @@ type Hooks struct {
 }
 
 // Play runs the group's probe on a new server, and returns the result, which the caller must still
-// pass to the checker. Play first waits until the Limiter lets another probe start. Play's errors
-// are those of executor.Lab.Run, and include set-up errors. With an error, the result has what
-// happened until then, or is nil. A group can be played only once.
+// pass to the checker. Play's errors are those of executor.Lab.Run, and include set-up errors. With an
+// error, the result has what happened until then, or is nil. A group can be played only once.
 //
 // The result also says if the probe did not test what it was meant to, for example because its
 // fault did not fire; see Group.record.
-func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, hooks Hooks) (r *executor.Result, err error) {
+func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) (r *executor.Result, err error) {
 	s := g.scenario
 	g.hooks = hooks
-	started, done := l.admit(ctx)
-	defer done()
 	dir, err := tempdir.New("replicas")
 	if err != nil {
 		return nil, err
 	}
-	g.started = started
 	g.dir = dir.Path()
 	lab := &executor.Lab{Backends: backends}
 	err = lab.Run(ctx, executor.RunSpec{
@@ -101,9 +97,6 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, l *Limiter, h
 		Cold:     true,
 		Play: func(d *executor.Driver) (err error) {
 			g.d = d
-			if l.memory.Load() == 0 {
-				defer l.weigh()
-			}
 			r, err = g.generate()
 			return err
 		},

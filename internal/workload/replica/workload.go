@@ -4,10 +4,12 @@ package replica
 
 import (
 	"context"
+	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -22,31 +24,38 @@ func (Defaults) Prepare(subject subjects.Subject, s *scenario.Scenario) {
 }
 
 // A Play plays the probe s.Probe of the application app, as leader.Play and tasks.Play do.
-type Play func(
-	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *Limiter,
-) (*executor.Result, error)
+type Play func(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error)
 
 // NewPlayer returns a player for the application s.Subject. The player calls the function "play" for
-// each probe. It passes the same Limiter every time, so that the probes together do not overload the
-// host.
+// each probe.
 func NewPlayer(s workload.Setting, play Play) workload.Player {
-	limiter := &Limiter{Busy: s.Busy}
-	limited := func(
+	playProbe := func(
 		ctx context.Context, subject subjects.Subject, probe scenario.Scenario, backends []backend.Kind,
 	) (*executor.Result, error) {
-		return play(ctx, subject.Application, probe, backends, limiter)
+		return play(ctx, subject.Application, probe, backends)
 	}
-	return player{Player: workload.NewPlayer(s, limited), limiter: limiter}
+	return player{Player: workload.NewPlayer(s, playProbe), setting: s}
 }
 
-// A player is the workload.Player of an application. Each probe has a server and processes of its
-// own, which end with the probe. No probe therefore has to wait for a particular server or process,
-// so the player keeps them all in one scheduling class, workload.MainLane.
+// A player is the workload.Player of an application. Each probe has processes of its own, and normally
+// a server too. They end with the probe.
 type player struct {
 	workload.Player
-	limiter *Limiter
+	setting workload.Setting
 }
 
-func (p player) Workers(s scenario.Scenario, _ executor.Placement) int { return p.limiter.Workers(s) }
+func (p player) Lane(script.Probe) workload.Lane {
+	if Collide(p.setting.Subject.Application, p.setting.Backend) {
+		return workload.ServerLane
+	}
+	return workload.MainLane
+}
 
-func (player) Isolated() bool { return true }
+// Collide reports whether the probes of app on the named backend must run one at a time.
+//
+// If the backend is an address, such as tcp://db:5432, Lockproof starts no server, and all probes use
+// the one at that address. Replicas of different probes would then compete for the same lock or tasks.
+// They do not if the command has the placeholder {lock}, because it becomes a different name in each probe.
+func Collide(app *subjects.Application, backendName string) bool {
+	return strings.HasPrefix(backendName, backend.TCPPrefix) && !strings.Contains(strings.Join(app.Command, " "), "{lock}")
+}

@@ -21,8 +21,7 @@ import (
 )
 
 // Play runs the probe s.Probe of the application app on a new server, and returns the result, which
-// the caller must still pass to the checker. Play first waits until l, which limits how many probes
-// run side by side, lets the probe start. Its errors are those of replica.Group.Play.
+// the caller must still pass to the checker. Its errors are those of replica.Group.Play.
 //
 // The status of the result is executor.ProbeNotReached if the fault did not fire, or came too late to
 // interrupt a task. Otherwise the status is empty.
@@ -30,14 +29,12 @@ import (
 // If the probe has no profile, Play makes the application's first run, and returns the measured
 // profile in the result's Scenario.Probe. That profile does not yet say how long it takes until an
 // interrupted task begins again, because only a run with a crash can show that.
-func Play(
-	ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind, l *replica.Limiter,
-) (*executor.Result, error) {
+func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, backends []backend.Kind) (*executor.Result, error) {
 	g, err := newGroup(app, s)
 	if err != nil {
 		return nil, err
 	}
-	return g.Play(ctx, backends, l, replica.Hooks{
+	return g.Play(ctx, backends, replica.Hooks{
 		Classifier:   g.requests,
 		ClassOf:      g.chooseRequests(g.Secrets()),
 		Script:       g.play,
