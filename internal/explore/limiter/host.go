@@ -23,7 +23,8 @@ type reading struct {
 	cpu time.Duration
 	// threads counts their threads.
 	threads int
-	// runnable counts the threads that are running or waiting for a CPU, except the one that took the reading.
+	// runnable counts the threads of the descendants that are running or waiting for a CPU. Those of this
+	// process do not count. On a busy host its timers keep a few of them waiting, however few probes run.
 	runnable int
 	// memory is how many bytes our processes use, and available is how many more they can get.
 	memory, available float64
@@ -33,7 +34,7 @@ type reading struct {
 type host struct {
 	// root is the root of the file system.
 	root fs.FS
-	// processes returns the IDs of our processes.
+	// processes returns the IDs of our processes. That of this process comes first.
 	processes func() []int
 }
 
@@ -72,7 +73,7 @@ const tick = 10 * time.Millisecond
 // read takes a reading.
 func (h host) read() reading {
 	r := reading{available: h.available()}
-	for _, pid := range h.processes() {
+	for i, pid := range h.processes() {
 		dir := "proc/" + strconv.Itoa(pid)
 		stat := h.stat(dir)
 		if len(stat) == 0 {
@@ -82,14 +83,15 @@ func (h host) read() reading {
 			r.cpu += time.Duration(number(ticks)) * tick
 		}
 		r.threads += int(number(stat[threadsField]))
-		r.runnable += h.runnable(dir)
+		if i > 0 {
+			r.runnable += h.runnable(dir)
+		}
 		// Count the resident pages without the shared ones, which would count once for each process.
 		pages := strings.Fields(h.text(dir + "/statm"))
 		if len(pages) > 2 {
 			r.memory += (number(pages[1]) - number(pages[2])) * float64(os.Getpagesize())
 		}
 	}
-	r.runnable = max(0, r.runnable-1)
 	return r
 }
 

@@ -30,15 +30,16 @@ func TestReadAddsUpOurProcesses(t *testing.T) {
 	h := files{
 		"proc/7/stat":         statLine("S", 10, 2),
 		"proc/7/statm":        "900 30 10 1 0 50 0",
-		"proc/7/task/7/stat":  statLine("S", 0, 2),
-		"proc/7/task/70/stat": statLine("R", 0, 2), // takes the reading
-		"proc/8/stat":         statLine("R", 5, 1),
+		"proc/7/task/7/stat":  statLine("R", 0, 2),
+		"proc/7/task/70/stat": statLine("R", 0, 2),
+		"proc/8/stat":         statLine("S", 5, 2),
 		"proc/8/statm":        "900 15 10 1 0 50 0",
-		"proc/8/task/8/stat":  statLine("R", 0, 1),
+		"proc/8/task/8/stat":  statLine("S", 0, 2),
+		"proc/8/task/80/stat": statLine("R", 0, 2),
 		"proc/9/stat":         statLine("R", 1000, 1), // is not ours
 		"proc/9/task/9/stat":  statLine("R", 1000, 1),
 	}.host(7, 8, 10)
-	want := reading{cpu: 600 * time.Millisecond, threads: 3, runnable: 1, memory: float64(25 * os.Getpagesize()), available: math.Inf(1)}
+	want := reading{cpu: 600 * time.Millisecond, threads: 4, runnable: 1, memory: float64(25 * os.Getpagesize()), available: math.Inf(1)}
 	if got := h.read(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

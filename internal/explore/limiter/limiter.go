@@ -104,7 +104,6 @@ func (s *Share) Admit(r Request) (*Place, error) {
 	l := s.limiter
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.observe()
 	s.waiting = nil
 	if s.excludes(r) {
 		return nil, ErrExcluded
@@ -112,6 +111,7 @@ func (s *Share) Admit(r Request) (*Place, error) {
 	if !s.window.hasRoom(s.running) {
 		return nil, ErrNoRoom
 	}
+	l.observe(minInterval)
 	yields := slices.ContainsFunc(l.shares, func(other *Share) bool { return other.goesBefore(s, r) })
 	if yields || !l.pace.hasRoom(l.running) {
 		s.waiting = &r
@@ -197,13 +197,14 @@ func (s *Share) Wait(ctx context.Context, r Request) (*Place, error) {
 func (s *Share) Observe() {
 	s.limiter.mu.Lock()
 	defer s.limiter.mu.Unlock()
-	s.limiter.observe()
+	s.limiter.observe(idleInterval)
 }
 
-// observe brings the pace up to date, with a new reading of the host if one is due.
-func (l *Limiter) observe() {
+// observe brings the pace up to date, with a new reading of the host if the last one is older
+// than the interval.
+func (l *Limiter) observe(interval time.Duration) {
 	now := time.Now()
-	if l.pace.needsReading(now) {
+	if l.pace.needsReading(now, interval) {
 		l.pace.update(now, l.read(), l.running)
 	}
 	l.pace.advance(now)

@@ -62,14 +62,17 @@ const (
 	// minInterval is the least time between readings. A shorter one would be imprecise, because the kernel
 	// counts CPU time in ticks of 10 ms.
 	minInterval = 100 * time.Millisecond
-	// intervalPerThread lengthens that time for each of our threads. It is about twenty times what it takes
+	// idleInterval is the time between readings while no probe depends on them.
+	idleInterval = time.Second
+	// intervalPerThread lengthens those times for each of our threads. It is about twenty times what it takes
 	// to read a thread, so that the readings use little CPU time themselves.
 	intervalPerThread = 500 * time.Microsecond
 )
 
-// needsReading reports whether the caller should read the host, and call update.
-func (p *pace) needsReading(now time.Time) bool {
-	return !p.blind && now.Sub(p.read) >= minInterval+time.Duration(p.last.threads)*intervalPerThread
+// needsReading reports whether the caller should read the host, and call update. The interval is
+// minInterval or idleInterval.
+func (p *pace) needsReading(now time.Time, interval time.Duration) bool {
+	return !p.blind && now.Sub(p.read) >= interval+time.Duration(p.last.threads)*intervalPerThread
 }
 
 // update takes the reading r, at a time when the given number of probes are in progress.

@@ -51,7 +51,7 @@ func (h fakeHost) play(n int, probe []phase) (got record) {
 	for started := 0; started < n || len(running) > 0; now = now.Add(Poll) {
 		r.memory = h.each * float64(len(running))
 		r.available = h.memory - r.memory
-		if p.needsReading(now) {
+		if p.needsReading(now, minInterval) {
 			p.update(now, r, len(running))
 		}
 		p.advance(now)
