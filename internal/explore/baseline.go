@@ -129,6 +129,15 @@ func (e *engine) awaitsBareID(g *group) bool {
 	})
 }
 
+// mayAccept reports whether the baseline may turn out to accept a failure with the symptom s, once that
+// failure has been shrunk. A bare ID also accepts the side effects of its finding.
+func (c Config) mayAccept(s verdict.Symptom) bool {
+	if len(c.AcceptedFindings) > 0 && mayBeSideEffect(s) {
+		return true
+	}
+	return slices.ContainsFunc(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool { return namesSymptom(id, s.Kind) })
+}
+
 // namesSymptom reports whether id is the ID of a failure with the given kind of symptom.
 func namesSymptom(id string, kind verdict.SymptomKind) bool {
 	name, _, _ := strings.Cut(id, ":")

@@ -84,6 +84,7 @@ func (c *catalog) insert(kind history.Kind, p script.Probe, l workload.Lane) *en
 	yield, likely := workload.Yield(kind, p)
 	x.order = append([]int{yield}, turn...)
 	x.likely = likely
+	x.turn = turn
 	// A follow-up is less simple than any other probe. Next come the slow probes, and then those with a
 	// fault.
 	x.size = []int{rank(p.IsFollowUp()), rank(l >= workload.LongLane), rank(p.HasFault())}

@@ -22,4 +22,5 @@
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,
 // and shrink.go and findings.go what is reported. meter.go and pace.go tell how far a run has got.
+// preview.go and show.go let the user see a finding early.
 package explore

@@ -48,9 +48,10 @@ type Config struct {
 	Only []string
 	// FailFast ends the run at the first confirmed violation that is not accepted.
 	FailFast bool
-	// Found, if set, is called with each confirmed violation that is not accepted, as soon as
-	// that has been shrunk. If a later probe shrinks it further, a note of the summary says so.
-	// Found is called on the goroutine of Run.
+	// Found, if set, is called with each violation that is not accepted, on the goroutine of Run. The
+	// first with each kind of symptom is passed at first sight, and may be unconfirmed. It has no ID if
+	// the subject is still being measured. Any other is passed once it has been confirmed and shrunk.
+	// Notify is told when such a finding is confirmed, gets another ID or is withdrawn.
 	Found func(finding.Finding)
 	// Progress, if set, is called at each step of the measurement and after each probe, on the
 	// goroutine of Run. A [Meter] puts the progress into words.
@@ -70,7 +71,7 @@ type Progress struct {
 	Planned int
 	// Violations is the number of findings that are confirmed, and fail the run.
 	Violations int
-	// Unconfirmed is the number of findings that would fail the run if they were confirmed.
+	// Unconfirmed is the number of findings that were shown, and are neither confirmed nor withdrawn.
 	Unconfirmed int
 
 	// more is set if Planned is going to grow; see workload.Facts.MoreProbes.
@@ -131,8 +132,10 @@ type tally struct {
 	// parts has, for a probe with a bug, the simpler probes to which that bug may shrink, and which had
 	// not run when it was found.
 	parts map[*entry][]*entry
-	// announced has the failures that were passed to Config.Found, with the ID that each had then.
-	announced map[*failure]string
+	// hurried has the failures for which the simpler probes were moved to the front of the queue.
+	hurried map[*failure]bool
+	// shown has the findings that were passed to Config.Found.
+	shown []*announcement
 	// state is what Config.Progress is told.
 	state Progress
 	// spans has the times of the plan's runs that have ended.
@@ -151,7 +154,7 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 		Config:    c,
 		Facts:     workload.Facts{Placement: executor.Reused, Unsupported: map[string]string{}},
 		catalog:   newCatalog(),
-		tally:     tally{parts: map[*entry][]*entry{}, announced: map[*failure]string{}},
+		tally:     tally{parts: map[*entry][]*entry{}, hurried: map[*failure]bool{}},
 		subject:   subject,
 		scenario:  s,
 		workload:  w,

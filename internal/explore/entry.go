@@ -30,6 +30,8 @@ type entry struct {
 	lane  workload.Lane
 	// order is the probe's place within its part of the queue, for slices.Compare.
 	order []int
+	// turn is the part of order that does not depend on the yield; see catalog.insert.
+	turn []int
 	// likely is set if probes like this one have often shown bugs; see workload.Yield.
 	likely bool
 	// size is the probe's place among all probes from the simplest on, for slices.Compare.
@@ -132,6 +134,12 @@ func (x *entry) add(r run) []*failure {
 }
 
 func (x *entry) simplerThan(other *entry) bool { return slices.Compare(x.size, other.size) < 0 }
+
+// precedes reports whether x is simpler than other, is not slow, and has an earlier turn. A failure of
+// other is unlikely to shrink to any other probe, apart from the parts of other; see entry.contains.
+func (x *entry) precedes(other *entry) bool {
+	return x.lane < workload.LongLane && x.simplerThan(other) && slices.Compare(x.turn, other.turn) < 0
+}
 
 // generated reports whether the probe is a generated script, and not a hand-written one, and has no
 // fault.

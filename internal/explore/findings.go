@@ -287,12 +287,8 @@ func (e *engine) summarize() *Summary {
 		f := e.describeGroup(g)
 		s.Findings = append(s.Findings, f)
 		s.Probes = append(s.Probes, f.Run)
-		for _, m := range g.members {
-			if id := e.announced[m]; id != "" && id != f.ID {
-				e.Note(fmt.Sprintf("%s, which was shown during the run, is now part of %s", id, f.ID))
-			}
-		}
 	}
+	e.accountForShown()
 	s.Probes = distinct(s.Probes)
 	s.Planned = len(s.Probes) + unrun
 

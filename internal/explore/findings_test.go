@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/library"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -64,6 +65,7 @@ func TestInterruptLeavesTimeoutsUnconfirmed(t *testing.T) {
 
 func TestFindingThatShrinksAfterItWasShownSaysSo(t *testing.T) {
 	e, stuck := testEngine(), verdict.Symptom{Kind: verdict.Stuck, Timing: true}
+	e.Found = func(finding.Finding) {}
 	short, long := e.add(script.Probe{Script: "A.acquire+pass"}), e.add(script.Probe{Script: "A.acquire+B.wait"})
 	e.addFailure(long.probe, stuck)
 	e.addFailure(long.probe, stuck)

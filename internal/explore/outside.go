@@ -91,6 +91,7 @@ type sample struct {
 func (e *engine) addSample(r report, began int) {
 	if s, ok := e.newSample(r, began); ok {
 		e.samples = append(e.samples, s)
+		e.showSample(s)
 	}
 }
 

@@ -67,6 +67,7 @@ func (e *engine) addPreview(r report, began int) {
 	s.preview = true
 	s.assumed = true
 	e.samples = append(e.samples, s)
+	e.showSample(s)
 	if e.started {
 		e.adoptPreviews()
 	}

@@ -51,12 +51,14 @@ func runWorkload(
 		e.Note(e.Incomplete)
 	case errors.Is(err, executor.ErrBypassed), errors.Is(err, workload.ErrWrongKind):
 		// The probes have tested the wrong thing, so nothing that they have shown counts.
+		e.withdrawAll()
 		return nil, err
 	case failed:
 		// The violations that were found before the error still count.
 		e.Incomplete = "an error ended the run: " + err.Error()
 		e.Note(e.Incomplete)
 	default:
+		e.withdrawAll()
 		return nil, e.withHarm(err)
 	}
 	return e.summarize(), nil

@@ -691,17 +691,22 @@ func TestFindingsAppearDuringTheRun(t *testing.T) {
 		Progress: func(p explore.Progress) { done = p.Done },
 		Found:    func(f finding.Finding) { foundAfter[f.ID] = done },
 	})
-	if first := foundAfter[s.Findings[0].ID]; first > done/4 {
-		t.Errorf("two holders were reported after %d of %d probes", first, done)
-	}
-	for _, f := range s.Findings {
-		if _, found := foundAfter[f.ID]; found != f.Fails() {
-			t.Errorf("%s was reported during the run: %t", f.ID, found)
+	for id := range foundAfter {
+		listed := slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.ID == id })
+		if !listed && !hasNote(s, id+", which was shown during the run") {
+			t.Errorf("the summary does not account for %s", id)
 		}
-		delete(foundAfter, f.ID)
 	}
-	if len(foundAfter) > 0 {
-		t.Errorf("the summary lacks %v", foundAfter)
+	for i, f := range s.Findings {
+		first, found := foundAfter[f.ID]
+		for id, after := range foundAfter {
+			if slices.Contains(s.Notes, id+", which was shown during the run, is now part of "+f.ID) {
+				first, found = after, true
+			}
+		}
+		if found != f.Fails() || i == 0 && first > done/4 {
+			t.Errorf("%s was reported during the run: %t, after %d of %d probes", f.ID, found, first, done)
+		}
 	}
 }
 

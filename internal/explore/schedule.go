@@ -245,28 +245,39 @@ func harmIn(r *executor.Result) (harm string, ok bool) {
 // errFailFast ends a run with Config.FailFast.
 var errFailFast = errors.New("the run was stopped at its first violation")
 
-// review brings the findings up to date, queues the runs that they need, and announces the new
-// violations that need no more runs. It returns errFailFast if such a violation must end the run.
+// review brings the findings up to date, queues the runs that they need, and shows the new ones. It
+// returns errFailFast if a violation that needs no more runs must end the run.
 func (e *engine) review() error {
 	if e.outdated {
 		var examined []*failure
 		e.groups, examined = e.regroup()
 		e.outdated = false
+		for _, g := range e.groups {
+			e.hurrySimpler(g)
+		}
 		for _, f := range examined {
 			e.examine(f)
 		}
 	}
-	for _, g := range filter(e.groups, e.isNews) {
-		e.announced[g.failure] = g.ids[0]
-		e.state.Violations++
-		if e.Found != nil {
-			e.Found(e.describeGroup(g))
-		}
-		if e.FailFast {
-			return errFailFast
-		}
+	e.showNews()
+	if e.FailFast && slices.ContainsFunc(e.groups, e.isSettled) {
+		return errFailFast
 	}
 	return nil
+}
+
+// hurrySimpler moves the probes to which the confirmed violation g may shrink to the front of the
+// queue, with the simplest first.
+func (e *engine) hurrySimpler(g *group) {
+	if !e.grave(g.symptom) || !g.confirmed || g.accepted || e.hurried[g.failure] {
+		return
+	}
+	e.hurried[g.failure] = true
+	simpler := filter(e.entries, func(x *entry) bool { return x.Pending() && x.precedes(g.entry) })
+	slices.SortFunc(simpler, func(a, b *entry) int { return slices.Compare(b.size, a.size) })
+	for _, x := range simpler {
+		e.queue.hurry(x.job)
+	}
 }
 
 // examine queues the runs that the failure f needs before it is reported. Its probe is repeated if
@@ -276,6 +287,7 @@ func (e *engine) examine(f *failure) {
 	x := f.entry
 	if f.needsRepetition() {
 		e.enqueue(x)
+		defer e.queue.hurry(x.job) // last, so that the repetition runs first
 	}
 	if _, known := e.parts[x]; known || !f.isBug() {
 		return
@@ -289,18 +301,15 @@ func (e *engine) examine(f *failure) {
 	}
 }
 
-// isNews reports whether g should be announced now. It must be a violation that is not accepted, has
-// not been announced, and cannot be refuted by a repetition.
+// isSettled reports whether g is a violation that is not accepted, and cannot be refuted by a
+// repetition.
 //
-// It must also be as small as it is likely to get: its parts have run, and so have the simpler
-// probes ahead of it in the queue. With a baseline, all simpler probes must have had their last run,
+// It must also be as small as it is likely to get: its parts have run, and so have the probes that
+// precede it. With a baseline, all simpler probes must have had their last run,
 // because g may yet become part of a finding that the baseline accepts. With bare IDs, so must
 // the probes that have failed, because their repetitions decide which failures form a finding.
-func (e *engine) isNews(g *group) bool {
+func (e *engine) isSettled(g *group) bool {
 	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
-		return false
-	}
-	if slices.ContainsFunc(g.members, func(f *failure) bool { return e.announced[f] != "" }) {
 		return false
 	}
 	return !slices.ContainsFunc(e.entries, func(x *entry) bool {
@@ -308,18 +317,14 @@ func (e *engine) isNews(g *group) bool {
 			regroups := len(e.AcceptedFindings) > 0 && len(x.failures) > 0
 			return x.job != nil && (x.simplerThan(g.entry) || regroups)
 		}
-		if !x.Pending() {
-			return false
-		}
-		ahead := x.lane < workload.LongLane && slices.Compare(x.order, g.entry.order) < 0
-		return ahead && x.simplerThan(g.entry) || slices.Contains(e.parts[g.entry], x)
+		return x.Pending() && (x.precedes(g.entry) || slices.Contains(e.parts[g.entry], x))
 	})
 }
 
 func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool) error {
 	e.Start()
-	// Report the size of the plan before the first review, because Config.Found may depend on it,
-	// and an adopted run may have failed already.
+	// Report the size of the plan before the first review, because an adopted run may have failed
+	// already, and so end the exploration.
 	e.progress()
 	for {
 		if err := e.review(); err != nil {

@@ -83,16 +83,11 @@ func (v *probeView) writeLines() {
 // run at once, and v then shows the sum of their progress.
 func (v *probeView) follow(s scenario.Scenario, c explore.Config) explore.Config {
 	c.Notify = v.notify
-	source := v.meter.Source()
-	planned := 0
-	c.Progress = func(p explore.Progress) {
-		planned = p.Planned
-		source(p)
-	}
-	c.Found = func(f finding.Finding) {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		if endsSoon := scenario.Simulated(s.Backend) || c.FailFast || planned == 1; !endsSoon {
+	c.Progress = v.meter.Source()
+	if !scenario.Simulated(s.Backend) { // a simulation ends before a story could be read
+		c.Found = func(f finding.Finding) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
 			v.out.tell(v.bar, f)
 		}
 	}

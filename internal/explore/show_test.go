@@ -1,0 +1,96 @@
+package explore
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A viewer records what an engine tells the user during a run.
+type viewer struct {
+	found []finding.Finding
+	lines []string
+}
+
+func watchedEngine() (*engine, *viewer) {
+	e := testEngine()
+	v := new(viewer)
+	e.Found = func(f finding.Finding) { v.found = append(v.found, f) }
+	e.Config.Notify = func(line string) { v.lines = append(v.lines, line) }
+	return e, v
+}
+
+// fail adds a run of the script with the symptom, and reviews the findings.
+func (e *engine) fail(t *testing.T, name string, s verdict.Symptom) {
+	t.Helper()
+	e.addFailure(script.Probe{Script: name}, s)
+	if err := e.review(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFindingIsShownAtFirstSightAndThenConfirmed(t *testing.T) {
+	e, v := watchedEngine()
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Timing: true}
+	e.add(script.Probe{Script: "A.acquire"})
+	e.Start()
+	e.fail(t, "A.acquire+B.wait", stuck)
+	if len(v.found) != 1 || !v.found[0].Unconfirmed || e.state.Unconfirmed != 1 || e.state.Violations != 0 {
+		t.Fatalf("found %+v, progress %+v", v.found, e.state)
+	}
+	e.fail(t, "A.acquire+B.wait", stuck)
+	e.fail(t, "A.try+B.wait+B.cancel", stuck)
+	want := []string{v.found[0].ID + " is confirmed"}
+	if len(v.found) != 1 || !slices.Equal(v.lines, want) || e.state.Unconfirmed != 0 || e.state.Violations != 1 {
+		t.Errorf("%d findings, lines %q, progress %+v", len(v.found), v.lines, e.state)
+	}
+}
+
+func TestFindingOfASampleIsNotWithdrawnSilently(t *testing.T) {
+	e, v := watchedEngine()
+	r := e.resultOf(script.Probe{Script: "A.acquire"}, verdict.Symptom{Kind: verdict.TwoHolders})
+	e.addSample(report{result: r}, 0)
+	if len(v.found) != 1 || !v.found[0].Unconfirmed || v.found[0].ID != "" {
+		t.Fatalf("found %+v", v.found)
+	}
+	r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.StaleHolder, Grade: verdict.GradeLimitation}}
+	e.Start()
+	if err := e.review(); err != nil || len(v.lines) != 1 || !strings.HasSuffix(v.lines[0], "it is only a limitation") {
+		t.Errorf("%v, lines %q", err, v.lines)
+	}
+	if notes := e.summarize().Notes; len(notes) != 1 || !strings.Contains(notes[0], "is withdrawn") {
+		t.Errorf("notes %q", notes)
+	}
+}
+
+func TestFindingThatTheBaselineMayAcceptIsNotShown(t *testing.T) {
+	e, v := watchedEngine()
+	e.Accepted = []string{"A.acquire/no-fault/two-holders"}
+	two := verdict.Symptom{Kind: verdict.TwoHolders}
+	e.addSample(report{result: e.resultOf(script.Probe{Script: script.Once}, two)}, 0)
+	e.add(script.Probe{Script: "A.acquire"})
+	e.Start()
+	e.fail(t, "A.acquire+B.wait", two)
+	if len(v.found) > 0 {
+		t.Errorf("found %+v", v.found)
+	}
+}
+
+func TestShrinkingGoesBeforeNewProbes(t *testing.T) {
+	e := testEngine()
+	at := func(effect fault.Effect) script.Probe {
+		return script.Probe{Script: "A.acquire", Point: script.Point{Step: script.StepAcquire}, Fault: fault.Fault{Effect: effect}}
+	}
+	e.add(script.Probe{Script: script.Marathon})
+	simpler := e.add(at(fault.Crash))
+	failing := e.addFailure(at(fault.Partition), verdict.Symptom{Kind: verdict.TwoHolders})
+	e.Start()
+	if err := e.review(); err != nil || e.queue.waiting[0] != failing.job || e.queue.waiting[1] != simpler.job {
+		t.Errorf("%v; the queue begins with %s and %s", err, e.queue.waiting[0].Probe.Name(), e.queue.waiting[1].Probe.Name())
+	}
+}
