@@ -136,7 +136,13 @@ func (e *engine) adoptRemainingSamples() {
 // adopted, but becomes the suspect run of its probe; see entry.suspect.
 func (e *engine) adoptUnmeasured(s sample) {
 	v := &s.Verdict
-	v.Symptoms = slices.DeleteFunc(v.Symptoms, s.dependsOnWaits)
+	// If the plan never started, a lock that stays taken may be the reason. It is then reported as
+	// unconfirmed, because the error alone would put the blame on the adapter.
+	explains := func(symptom verdict.Symptom) bool { return !e.started && s.leavesLockTaken(symptom) }
+	s.assumed = s.assumed || slices.ContainsFunc(v.Symptoms, explains)
+	v.Symptoms = slices.DeleteFunc(v.Symptoms, func(symptom verdict.Symptom) bool {
+		return s.dependsOnWaits(symptom) && !explains(symptom)
+	})
 	switch {
 	case !workload.Accuses(s.Result):
 	case s.err != nil:

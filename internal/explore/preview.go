@@ -123,3 +123,13 @@ func (s sample) dependsOnWaits(symptom verdict.Symptom) bool {
 	}
 	return symptom.Kind == verdict.TaskLost || symptom.Timing && !workload.Harms(symptom)
 }
+
+// leavesLockTaken reports whether the symptom of s is that the lock stays taken after plain calls. No
+// lease had to expire in such a run, so a wrong guess at its length is unlikely to be the cause.
+func (s sample) leavesLockTaken(symptom verdict.Symptom) bool {
+	p := s.Scenario.Probe
+	calls := p.Calls()
+	passes := slices.ContainsFunc(calls, func(c script.Call) bool { return c.Verb() == script.VerbPass })
+	plain := len(calls) > 0 && !p.HasFault() && !calls.Disturbs() && !passes
+	return plain && (symptom.Kind == verdict.Stuck || symptom.Kind == verdict.NotFreed)
+}

@@ -66,8 +66,8 @@ func (e *engine) showSample(s sample) {
 	}
 	for _, symptom := range s.Verdict.Symptoms {
 		// Harm is worth showing even if a longer wait may yet undo it.
-		telling := workload.Harms(symptom) || !s.dependsOnWaits(symptom)
-		if symptom.Violates() && telling && e.isFirstSight(s.Result, symptom) {
+		likely := workload.Harms(symptom) || !s.dependsOnWaits(symptom) || s.leavesLockTaken(symptom)
+		if symptom.Violates() && likely && e.isFirstSight(s.Result, symptom) {
 			f := describeSymptom(s.Result, symptom)
 			f.Unconfirmed = true
 			e.show(f, nil)

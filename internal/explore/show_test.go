@@ -94,3 +94,17 @@ func TestShrinkingGoesBeforeNewProbes(t *testing.T) {
 		t.Errorf("%v; the queue begins with %s and %s", err, e.queue.waiting[0].Probe.Name(), e.queue.waiting[1].Probe.Name())
 	}
 }
+
+// A refused try goes on in the background and takes the lock. The measurement then ends in an error.
+func TestLockThatStaysTakenExplainsAFailedMeasurement(t *testing.T) {
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.CallReturns, Timing: true}
+	for name, want := range map[string]int{"B.acquire+A.try": 1, "A.acquire+A.crash": 0} {
+		e, v := watchedEngine()
+		e.addPreview(report{result: e.resultOf(script.Probe{Script: name}, stuck)}, 0)
+		e.adoptRemainingSamples()
+		s := e.summarize()
+		if len(v.found) != want || len(s.Findings) != want || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
+			t.Errorf("%s: shown %d, findings %+v", name, len(v.found), s.Findings)
+		}
+	}
+}

@@ -27,6 +27,8 @@ type planner struct {
 
 	// samples are all runs without faults that were made to measure the lock or to see its requests.
 	samples []*executor.Result
+	// previewed is set once the previews have been queued. That happens at most once.
+	previewed bool
 	// measured is set once the profile is complete.
 	measured bool
 	// idleOps has the operations, or types of request, that a client sends while it neither holds nor
@@ -83,9 +85,15 @@ func (e *planner) explore(ctx context.Context) error {
 	// e.place may have let the clients of different probes share processes, after one trial run. A
 	// shared process can still fail later, for example because the client of an earlier probe is still
 	// running in it. If that happens, start over with a process for each client.
-	if workload.IsProgramError(err) && e.Placement == executor.Shared {
+	sharingFailed := workload.IsProgramError(err) && e.Placement == executor.Shared
+	// The fault of a preview may have broken a client that a sample has then used. The planned probes
+	// would report that, so it must not end the exploration.
+	broken := workload.IsProgramError(err) || errors.Is(err, executor.ErrSetup) && !errors.Is(err, executor.ErrBypassed)
+	if sharingFailed || broken && e.previewed {
+		if e.Placement == executor.Shared {
+			e.Note(cannotShare + err.Error())
+		}
 		e.startOver()
-		e.Note(cannotShare + err.Error())
 		acquire, err = e.planFirstProbes(ctx)
 	}
 	if err != nil {
@@ -144,6 +152,7 @@ func (e *planner) startOver() {
 	accusing := e.Reset()
 	e.Placement = executor.Reused
 	*e = *newPlanner(e.Exploration)
+	e.previewed = true // a preview may have caused the failure
 	e.samples = accusing
 }
 

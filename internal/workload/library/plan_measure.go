@@ -54,13 +54,14 @@ func (e *planner) measure(ctx context.Context) (err error) {
 	for retry := range workload.Attempts {
 		e.Profile = history.Profile{}
 		e.Incomplete = ""
-		// Measure the length of the lease first, because the scripts below derive their waits from it.
-		expiries, err := e.measureExpiry(ctx, retry)
+		once, err := e.measureOnce(ctx, retry)
 		if err != nil {
 			return err
 		}
-		e.Measuring("how the lock is renewed and handed over")
-		results, err := e.sample(ctx, retry, script.Hold, script.Waiter, script.Idle, script.Threads)
+		if !e.previewed && !e.Simulated() {
+			e.preview(once)
+		}
+		expiries, results, err := e.sampleLease(ctx, retry, once)
 		if err != nil {
 			return err
 		}
@@ -85,10 +86,8 @@ func (e *planner) measure(ctx context.Context) (err error) {
 // measurement.
 const tooBusy = "the host was too busy to measure the lock; try a longer --ttl"
 
-// measureExpiry starts a new profile with the length of the lease and the time of a takeover, and
-// returns the samples that show them.
-func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Result, error) {
-	kind := e.contract().Lease
+// measureOnce starts a new profile with what one acquire and one release show, and returns their sample.
+func (e *planner) measureOnce(ctx context.Context, retry int) (*executor.Result, error) {
 	ttl := e.Scenario.TTL
 	longest := limits.TakeoverLimit(history.Profile{}, ttl.D())
 	// Take and release the lock once, to see which lease it reports.
@@ -111,27 +110,75 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 			executor.ErrSetup, lease.Round(time.Second), ttl)
 	}
 	once := results[0].Outcome
-	m := history.Profile{Lease: scenario.Duration(once.Validity), Deadline: once.Validity > 0}
-	e.Profile = m
-	longest = limits.TakeoverLimit(m, ttl.D())
+	kind := e.contract().Lease
+	e.Profile = history.Profile{
+		Lease:    scenario.Duration(once.Validity),
+		Deadline: once.Validity > 0,
+		Manual:   once.Manual,
+		Closes:   once.Closes,
+		Renewed:  kind == history.Renewed || kind == history.Connection,
+	}
+	return results[0], nil
+}
+
+// sampleLease adds the length of the lease and the time of a takeover to the profile. It returns the
+// samples that show them, and the samples for measureUse. once is the result of measureOnce.
+//
+// The scripts for measureUse derive their waits from the length of the lease. To save time, they first
+// run beside the script Crashed, on the assumption that the lease lasts for the ttl. They run again
+// only if that turns out to be wrong.
+func (e *planner) sampleLease(ctx context.Context, retry int, once *executor.Result) (expiries, uses []*executor.Result, err error) {
+	useScripts := []string{script.Hold, script.Waiter, script.Idle, script.Threads}
+	ttl := e.Scenario.TTL.D()
+	assumed := limits.NewTiming(e.Profile, ttl)
+	// Crash a holder, and time the takeover. If the lease is declared permanent, that would delay all
+	// probes by the longest possible wait. The script Crashed then runs only as a probe.
+	if e.contract().Lease != history.Permanent {
+		scripts := []string{script.Crashed}
+		if retry == 0 && !e.Simulated() { // a retry spares the host, and a simulation has no time to save
+			scripts = append(scripts, useScripts...)
+		}
+		longest := limits.TakeoverLimit(e.Profile, ttl)
+		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl)+timing.LongHold(ttl)), func() {
+			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s.", longest))
+		})
+		e.Measuring("how long the lock is kept")
+		results, err := e.sample(ctx, retry, scripts...)
+		slow.Stop()
+		if err != nil {
+			return nil, nil, err
+		}
+		expiries = ofScript(results, script.Crashed)
+		uses = where(results, func(r *executor.Result) bool { return !slices.Contains(expiries, r) })
+	}
+	e.measureExpiry(once, expiries)
+	if len(uses) == 0 || e.Profile.Permanent || !similarWaits(assumed, limits.NewTiming(e.Profile, ttl)) {
+		e.Measuring("how the lock is renewed and handed over")
+		uses, err = e.sample(ctx, retry, useScripts...)
+	}
+	return expiries, uses, err
+}
+
+// similarWaits reports whether a script that was played with the assumed times shows what it would
+// with the measured ones.
+func similarWaits(assumed, measured limits.Timing) bool {
+	return measured.Period <= timing.SlowTakeover(assumed.Period) && assumed.Lease <= timing.SlowTakeover(measured.Lease)
+}
+
+// measureExpiry adds the length of the lease and the time of a takeover to the profile, given the
+// result of measureOnce and the samples of script.Crashed.
+func (e *planner) measureExpiry(once *executor.Result, expiries []*executor.Result) {
+	kind := e.contract().Lease
+	ttl := e.Scenario.TTL
+	m := e.Profile
 	// expires is true if the lock itself says that its lease ends, by a deadline or in its requests.
 	// The requests count only if no kind of lease is declared. Such a lock would otherwise be taken
 	// for permanent if its takeover is slow, and the user would be advised to declare it so.
-	expires := m.Deadline || kind == "" && statedExpiry(results[0]).Lease > 0
+	expires := m.Deadline || kind == "" && statedExpiry(once).Lease > 0
 	var outlasted time.Duration
-	// Crash a holder, and time the takeover. If the lease is declared permanent, that would delay all
-	// probes by the longest possible wait. The script Crashed then runs only as a probe.
-	if kind != history.Permanent {
-		slow := time.AfterFunc(max(limits.StartupTime, timing.OverdueExpiry(ttl.D())), func() {
-			e.Notify(fmt.Sprintf("A crashed holder still has the lock; waiting for up to %s.", longest))
-		})
-		e.Measuring("how long a crashed holder keeps the lock")
-		results, err = e.sample(ctx, retry, script.Crashed)
-		slow.Stop()
-		for _, r := range results {
-			measureLease(&m, r)
-			outlasted = max(outlasted, takenAfterCrash(r))
-		}
+	for _, r := range expiries {
+		measureLease(&m, r)
+		outlasted = max(outlasted, takenAfterCrash(r))
 	}
 	// If no takeover was seen but the lock says that its lease ends, assume that the lease does expire,
 	// at its deadline or after the ttl, whichever is later. The lock then does not count as permanent
@@ -149,11 +196,9 @@ func (e *planner) measureExpiry(ctx context.Context, retry int) ([]*executor.Res
 		m.Outlasted = scenario.Duration(outlasted)
 	}
 	m.Lease = min(m.Lease, m.Takeover)
-	m.Manual = once.Manual
-	m.Closes = once.Closes
-	m.Renewed = m.Renewed || kind == history.Renewed || kind == history.Connection
+	m.Manual = once.Outcome.Manual
+	m.Closes = once.Outcome.Closes
 	e.Profile = m
-	return results, err
 }
 
 // measureUse completes the profile from samples of the scripts Hold, Waiter, Idle and Threads.

@@ -57,6 +57,39 @@ func (e *planner) scriptInstead(name string) []workload.Planned {
 	return nil
 }
 
+// neededSites returns those of the sites that must be run in order to plan the selected probes. It must
+// be called when the plan has the scripts without faults, and nothing else. The first site, an acquire
+// of a free lock, is always needed, because checkProxied uses its requests.
+func (e *planner) neededSites(sites []string) []string {
+	faults := where(e.Only, func(name string) bool { return e.Find(name) == nil })
+	switch {
+	case len(e.Only) > 0 && len(faults) == 0:
+		return sites[:1]
+	case len(e.Only) == 0 || e.Simulated() || e.Exhaustive:
+		// A simulated site costs nothing. A baseline needs the very IDs of a whole run, and an ID may
+		// name the requests of any site.
+		return sites
+	}
+	stepOf := func(site string) script.Step { return script.Probe{Script: site}.FindStep() }
+	// last has the index of the last needed site of each kind of call. The earlier sites of that kind are
+	// needed too, because they decide which of its requests get probes. So is the first site of every
+	// kind, because the ID of a finding names the requests of the call that it blames.
+	last := map[string]int{}
+	for i, site := range slices.Backward(sites) {
+		last[string(stepOf(site).Call)] = i
+	}
+	for _, name := range faults {
+		step, variant := workload.SplitName(name)
+		i := slices.IndexFunc(sites, func(site string) bool { return site == step || stepOf(site).Name == step })
+		if i < 0 || variant == "" { // the name may select probes of any site, or their follow-ups
+			return sites
+		}
+		call := string(stepOf(sites[i]).Call)
+		last[call] = max(last[call], i)
+	}
+	return where(sites, func(site string) bool { return slices.Index(sites, site) <= last[string(stepOf(site).Call)] })
+}
+
 // selectsFollowUp reports whether Only selects the follow-up p.
 func (e *planner) selectsFollowUp(p script.Probe) bool {
 	return len(e.Only) == 0 || slices.ContainsFunc(e.followed, func(name string) bool {

@@ -31,9 +31,11 @@ import (
 )
 
 // abilities returns what the lock can do, which decides the calls that its scripts may make.
-func (e *planner) abilities() script.Abilities {
+func (e *planner) abilities() script.Abilities { return e.abilitiesWith(e.Profile) }
+
+// abilitiesWith is like abilities, for the profile m.
+func (e *planner) abilitiesWith(m history.Profile) script.Abilities {
 	s := e.Subject
-	m := e.Profile
 	return script.Abilities{
 		Shared:      s.SharedMode,
 		Downgrades:  s.Downgrades,
@@ -86,13 +88,7 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 		return nil, err
 	}
 	e.measured = true
-	sites := e.planScripts()
-	// So far the plan has only scripts without faults. If it has every name that the user has
-	// selected, no fault needs planning, and so the sites need not run. Keep just the first site, an
-	// acquire of a free lock, because checkProxied needs its requests.
-	if len(e.Only) > 0 && !slices.ContainsFunc(e.Only, func(name string) bool { return e.Find(name) == nil }) {
-		sites = sites[:1]
-	}
+	sites := e.neededSites(e.planScripts())
 	e.Measuring("the requests of each call")
 	runs, err := e.sampleWithoutStalls(ctx, sites)
 	if err != nil {

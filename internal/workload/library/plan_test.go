@@ -21,6 +21,8 @@ type fakeExplorer struct {
 	plan []workload.Planned
 	// accusing is what Reset returns.
 	accusing []*executor.Result
+	// previews is what Preview was given.
+	previews []script.Probe
 }
 
 func (f *fakeExplorer) Plan() []workload.Planned { return f.plan }

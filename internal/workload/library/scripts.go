@@ -140,8 +140,14 @@ func (p *player) expire() {
 	// until then, which gives a lower bound for the length of a lease.
 	var try *executor.Acquisition
 	taken := func() bool { return granted(next) || granted(try) }
+	began := p.Now()
 	p.repeat(p.countdown(limit), taken, func() {
 		try = p.try(observer)
+		// Try ever more seldom once the takeover is overdue. Each try of a faulty lock may leave something
+		// running, and thousands of them would bring its process down before any probe has shown the bug.
+		if waited := p.Now() - began; waited > timing.OverdueExpiry(p.Period) {
+			every = max(every, timing.MeasureEvery(waited))
+		}
 		p.insist(p.countdown(every), next)
 	})
 }
