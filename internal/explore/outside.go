@@ -19,6 +19,10 @@ import (
 )
 
 func (e *engine) PlayNow(ctx context.Context, a workload.Assignment) (*executor.Result, error) {
+	return e.Begin(a)(ctx)
+}
+
+func (e *engine) Begin(a workload.Assignment) (await func(context.Context) (*executor.Result, error)) {
 	s := e.scenario
 	s.Probe = new(a.Probe)
 	began := e.ended
@@ -34,15 +38,17 @@ func (e *engine) PlayNow(ctx context.Context, a workload.Assignment) (*executor.
 	j.late = finish
 	j.order = []int{-1} // ahead of every part of the queue
 	e.queue.push(j)
-	// Wait for this run even after the error of another job, because the caller needs its result.
-	var other error
-	for played == nil {
-		other = cmp.Or(other, e.queue.step(ctx))
-		if played == nil && ctx.Err() != nil && len(e.queue.completions) == 0 {
-			return nil, context.Cause(ctx)
+	return func(ctx context.Context) (*executor.Result, error) {
+		// Wait for this run even after the error of another job, because the caller needs its result.
+		var other error
+		for played == nil {
+			other = cmp.Or(other, e.queue.step(ctx))
+			if played == nil && ctx.Err() != nil && len(e.queue.completions) == 0 {
+				return nil, context.Cause(ctx)
+			}
 		}
+		return played.result, cmp.Or(played.err, other)
 	}
-	return played.result, cmp.Or(played.err, other)
 }
 
 func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) ([]*executor.Result, error) {

@@ -84,6 +84,10 @@ type Explorer interface {
 	// that the probe carries, and not Facts.Profile. The run goes ahead of all queued ones, which
 	// go on while PlayNow waits. The run is not recorded in the plan.
 	PlayNow(ctx context.Context, a Assignment) (*executor.Result, error)
+	// Begin is like PlayNow, but returns at once, so that a second run can go on beside the first. The run
+	// starts when some method next waits for a run. The function "await" waits for the run, and returns
+	// what PlayNow would. It need not be called.
+	Begin(a Assignment) (await func(context.Context) (*executor.Result, error))
 	// Measure plays and checks the given probes ahead of any planned ones, and returns their runs in
 	// the same order. The runs are not recorded in the plan.
 	//
