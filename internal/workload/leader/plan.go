@@ -26,12 +26,16 @@ import (
 )
 
 // A planner measures an application with a leader, and plans its probes.
-type planner struct{ replica.Planner }
+type planner struct {
+	replica.Planner
+	// previewed is set once the previews have been queued.
+	previewed bool
+}
 
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
-	e := &planner{replica.Planner{Exploration: exploration}}
-	if err := e.MeasureApplication(ctx, MeasureCrash); err != nil {
+	e := &planner{Planner: replica.Planner{Exploration: exploration}}
+	if err := e.MeasureApplication(ctx, e.previewAndMeasureCrash); err != nil {
 		return err
 	}
 	err := e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
@@ -39,6 +43,33 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 	// that have run.
 	e.noteNoTakeover()
 	return err
+}
+
+// previewAndMeasureCrash is like MeasureCrash, but first queues the previews, which run meanwhile.
+func (e *planner) previewAndMeasureCrash(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, strict bool,
+) (*executor.Result, error) {
+	if !e.previewed { // the measurement may be repeated
+		e.previewed = true
+		e.preview()
+	}
+	return MeasureCrash(ctx, play, s, m, strict)
+}
+
+// preview queues previews of the probes that the first run is enough to plan. They assume that a
+// takeover takes one lease, so there are none unless the user or the requests state the lease.
+//
+// The previews cannot start before the first run has ended. Only that run shows which requests are
+// the lock's, how often the leader renews, and whether there is a leader at all.
+func (e *planner) preview() {
+	p := Params(e.Calm.Scenario)
+	if p.Contract.Lease == "" {
+		return
+	}
+	m := *p.Profile
+	m.Takeover = history.Duration(p.TTL)
+	probes, _ := probesOfFirstRun(e.Calm)
+	e.PreviewLikely(append(replica.CalmProbes(), probes...), crashProbe(m), m)
 }
 
 // MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the
@@ -86,17 +117,22 @@ func MeasureCrash(
 	return crash, nil
 }
 
-// crashLeader plays a probe in which the leader crashes, with waits that are timed by the profile
-// m. It returns the run, and the time of the takeover, which is 0 if there was none.
-func crashLeader(
-	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m history.Profile,
-) (*executor.Result, scenario.Duration, error) {
-	s.Probe = &script.Probe{
+// crashProbe returns the probe that measures the takeover, with the profile m.
+func crashProbe(m history.Profile) script.Probe {
+	return script.Probe{
 		Script:  replica.InTurn,
 		Point:   script.Point{Step: Leader},
 		Fault:   fault.Fault{Effect: fault.Crash},
 		Profile: m,
 	}
+}
+
+// crashLeader plays a probe in which the leader crashes, with waits that are timed by the profile
+// m. It returns the run, and the time of the takeover, which is 0 if there was none.
+func crashLeader(
+	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m history.Profile,
+) (*executor.Result, scenario.Duration, error) {
+	s.Probe = new(crashProbe(m))
 	var takeover scenario.Duration
 	var crashed bool
 	crash, err := replica.PlayCrash(ctx, play, s, func(r *executor.Result) bool {
@@ -138,30 +174,39 @@ func measureTakeover(work history.Work, h history.Events) (takeover scenario.Dur
 	return 0, crashed
 }
 
+// probesOfFirstRun returns the probes with a fault that can be planned from the run without one. Those
+// are all but the probes of the step Takeover. The result "cut" is that of startSites.
+func probesOfFirstRun(calm *executor.Result) (probes []script.Probe, cut bool) {
+	starting, leading, _ := splitRequests(calm)
+	work := calm.Scenario.Probe.Profile.Work
+	sites, cut := startSites(starting)
+	return slices.Concat(
+		Probes(work, Params(calm.Scenario).TTL),
+		lateReplyProbes(work, Leader, renewalSite(leading)),
+		StartProbes(sites, work.Job),
+		lateReplyProbes(work, Starting, sites...),
+	), cut
+}
+
 // planFaults plans the probes that have a fault.
 func (e *planner) planFaults() {
 	calm := e.Calm
 	starting, leading, waiting := splitRequests(calm)
 	work := e.Profile.Work
-	// In a service, only the requests before the first unit of work get probes of their own. A job
-	// sends only a few requests in all, so there is time to probe its later requests too.
-	if work.Job {
-		starting = append(starting, leading...)
-	}
-	e.AddSupported(Probes(work, Params(calm.Scenario).TTL))
-	e.AddSupported(lateReplyProbes(work, Leader, renewalSite(leading)))
-	sites := e.startSites(starting)
-	e.AddSupported(StartProbes(sites, work.Job))
-	e.AddSupported(lateReplyProbes(work, Starting, sites...))
+	probes, startIsCut := probesOfFirstRun(calm)
+	e.AddSupported(probes)
 	// Plan faults at the requests with which the standby took over in the last crash of the
 	// measurement. Leave out its polls, with which it only waited for the lease to expire. An
 	// operation, such as GET, counts as a poll if standbys send it, but the leader did not need it to
 	// take the free lock.
 	onlyWaits := func(q wire.Request) bool { return hasOp(waiting, q.Op) && !hasOp(starting, q.Op) }
 	takeover := slices.DeleteFunc(takeoverRequests(e.Crashes[len(e.Crashes)-1]), onlyWaits)
-	sites = e.startSites(takeover)
+	sites, takeoverIsCut := startSites(takeover)
 	e.AddSupported(TakeoverProbes(sites))
 	e.AddSupported(lateReplyProbes(work, Takeover, sites...))
+	if startIsCut || takeoverIsCut {
+		e.NoteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", maxStartSites))
+	}
 	if len(calm.Requests) > 0 && !work.Leader.Lock {
 		e.NoteNotTested("faults at renewals", "the leader was not seen to send any")
 	}
@@ -191,15 +236,15 @@ const (
 // startSites chooses the requests at which to inject faults, among those that a replica sends when it
 // starts or takes over. It leaves out requests that got no reply, and those that are probably polls
 // (see maxRepeats). For each chosen request it returns a fault.Trigger, which aims a fault at that
-// request, for example as "the second GET".
-func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
+// request, for example as "the second GET". The result "cut" reports whether requests were left out
+// because of maxStartSites.
+func startSites(requests []wire.Request) (sites []fault.Trigger, cut bool) {
 	seen := map[string]int{}  // the number of requests with each operation so far
 	texts := map[string]int{} // the number of requests with each text so far
 	for _, q := range requests {
 		seen[q.Op]++
 		if len(sites) == maxStartSites {
-			e.NoteNotTested("faults at later requests of the start", fmt.Sprintf("only %d are probed", len(sites)))
-			break
+			return sites, true
 		}
 		texts[q.Text]++
 		// For a lock in files, a repeated operation need not be a poll, because the same few system calls
@@ -210,7 +255,7 @@ func (e *planner) startSites(requests []wire.Request) (sites []fault.Trigger) {
 			sites = append(sites, fault.Trigger{Class: fault.LockRequests, Op: q.Op, Nth: seen[q.Op]})
 		}
 	}
-	return sites
+	return sites, false
 }
 
 func hasOp(requests []wire.Request, op string) bool {
@@ -242,6 +287,10 @@ func takeoverRequests(crash *executor.Result) (requests []wire.Request) {
 //   - starting: those of the victim before its first unit of work;
 //   - leading: those of the victim from then until its first exit;
 //   - waiting: those of the other replicas.
+//
+// In a service, only the requests before the first unit of work get probes of their own. A job sends
+// only a few requests in all, so there is time to probe its later requests too. So for a job, the first
+// list includes the second.
 func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Request) {
 	// The function "first" returns the time of the victim's first event with the given op. If there
 	// is no such event, it returns the end of the run.
@@ -263,6 +312,9 @@ func splitRequests(calm *executor.Result) (starting, leading, waiting []wire.Req
 		case q.Sent < exits:
 			leading = append(leading, q)
 		}
+	}
+	if calm.Scenario.Probe.Profile.Work.Job {
+		starting = append(starting, leading...)
 	}
 	return starting, leading, waiting
 }

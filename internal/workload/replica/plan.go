@@ -143,11 +143,12 @@ func (e *Planner) Run(ctx context.Context, lease time.Duration, planFaults func(
 	if e.crash == nil {
 		// The replicas have failed even without a fault, so report only that run.
 		e.Adopt(e.Calm)
-		e.Incomplete = "no fault was injected, since the replicas fail without one"
+		e.Incomplete = "the probes with a fault were left out, since the replicas fail without one"
 		return e.RunAll(ctx)
 	}
-	e.Add(script.Probe{Script: InTurn})
-	e.Add(script.Probe{Script: Together})
+	for _, p := range CalmProbes() {
+		e.Add(p)
+	}
 	planFaults()
 	e.NoteNoRequests(e.Calm, "{shared}", true)
 	err := e.Select(nil)

@@ -24,6 +24,9 @@ const (
 	Together = "together"
 )
 
+// CalmProbes returns the probes that have no fault.
+func CalmProbes() []script.Probe { return []script.Probe{{Script: InTurn}, {Script: Together}} }
+
 // Server is the step (script.Point.Step) in which the fault hits the server. Each workload defines
 // the steps in which a fault hits a replica.
 const Server = "server"
