@@ -328,9 +328,13 @@ func WorkLimit(m history.Profile, ttl time.Duration) time.Duration {
 }
 
 // TaskTimeout returns how long idle replicas may need to take a task and finish it. p.Profile must
-// not be nil.
+// not be nil. If p.LivenessTTLs is set, it takes the place of the time in which the replicas recover
+// from a fault.
 func TaskTimeout(p *history.Params) time.Duration {
 	m := *p.Profile
+	if p.LivenessTTLs > 0 {
+		return time.Duration(p.LivenessTTLs)*p.TTL + longestUsualGap(m.Work) + m.Work.Tasks.Length.D()
+	}
 	// After a crash, the replicas may have to replace their scheduler, which can take much longer than
 	// the lease of a task.
 	m.Takeover = max(m.Takeover, m.Work.Tasks.Failover)

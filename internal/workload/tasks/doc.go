@@ -34,6 +34,7 @@
 //	probes.go    lists the probes
 //	steps.go     the scripts: when replicas start, and when faults begin and end
 //	measure.go   the first run, and the profile that is measured from it
+//	glance.go    the glance and the previews, with which probes start early
 //	events.go    which lines and requests begin or end a task
 //	requests.go  the kinds of requests at which faults are aimed
 //	requeue.go   the probes that hit a task's return to the queue
@@ -41,10 +42,11 @@
 //	traffic.go   adds claims (claims.go) and acknowledgments (acknowledgments.go) to the history
 //	load.go      reads the IDs of tasks from the load's output, and pauses the load
 //
-// The remaining three files connect the package to package explore, which schedules the probes and
+// The remaining four files connect the package to package explore, which schedules the probes and
 // reports the findings. No other file may read the checker's verdicts.
 //
-//	workload.go  the workload.Workload
-//	plan.go      measures the application, and chooses its probes
-//	name.go      the mechanisms, titles and advice of findings
+//	workload.go    the workload.Workload
+//	plan.go        measures the application, and chooses its probes
+//	plan_early.go  runs the measurement and the previews side by side
+//	name.go        the mechanisms, titles and advice of findings
 package tasks

@@ -24,17 +24,7 @@ const sampleTasks = 10
 // watches them take some tasks, and stores the measurements in g.probe.Profile. If it finds a mistake
 // in the set-up, it stops the script with a set-up error.
 func (g *group) firstRun() {
-	// Let one replica run alone at first, so that g.requests can learn what ambiguous replies mean.
-	// For example, a Redis script may return 0 to refuse a request, or as its normal result. Nobody
-	// competes with a lone replica, so a 0 that it keeps getting is taken to be a normal result.
-	first := g.Replicas()[0]
-	g.startFirst(replica.FirstUnits)
-	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
-	g.learnSubmissions()
-	// Stop g.requests from learning before the other replicas start. From then on, the first replica
-	// can lose a race for a task, so an ambiguous reply may really be a refusal.
-	g.requests.StopLearning()
-	g.startOthers(g.measureTasks().Every.D())
+	g.startAndLearn()
 	started := g.Now()
 	g.Wait(max(3*time.Second, limits.TaskMargin(g.Params())))
 	g.awaitTasks(sampleTasks)
@@ -42,20 +32,41 @@ func (g *group) firstRun() {
 		// Watch for long enough to see acknowledgments that a timer sends.
 		g.Wait(max(0, started+limits.LatestAcknowledgment-g.Now()))
 	}
-	ended := func(l *worklog.TaskLog) bool {
-		return slices.ContainsFunc(l.Tasks, func(t *worklog.Task) bool { return t.Done })
-	}
-	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
-		g.Stop(g.Failure(first, "no task was done within a minute; check --done"))
-	}
+	g.awaitFirstEnd()
 	// Try again to learn how the load prints the IDs of tasks, in case the first few tasks did not
 	// show that.
 	g.learnSubmissions()
 	if why := g.explainTasks(); why != "" {
-		g.Stop(g.Failure(first, "%s", why))
+		g.Stop(g.Failure(g.Replicas()[0], "%s", why))
 	}
 	g.probe.Profile.Work = g.measureTasks()
 	g.drain()
+}
+
+// startAndLearn starts the replicas of an application that has not been measured, and learns from the
+// first tasks how to read the replicas' requests and the load's output.
+func (g *group) startAndLearn() {
+	// Let one replica run alone at first, so that g.requests can learn what ambiguous replies mean.
+	// For example, a Redis script may return 0 to refuse a request, or as its normal result. Nobody
+	// competes with a lone replica, so a 0 that it keeps getting is taken to be a normal result.
+	g.startFirst(replica.FirstUnits)
+	// Learn from the first tasks how the load prints the IDs of the tasks that it submits.
+	g.learnSubmissions()
+	// Stop g.requests from learning before the other replicas start. From then on, the first replica
+	// can lose a race for a task, so an ambiguous reply may really be a refusal.
+	g.requests.StopLearning()
+	g.startOthers(g.measureTasks().Every.D())
+}
+
+// awaitFirstEnd waits until some task is done, if the user gave --done. If none is, it stops the script
+// with a set-up error.
+func (g *group) awaitFirstEnd() {
+	ended := func(l *worklog.TaskLog) bool {
+		return slices.ContainsFunc(l.Tasks, func(t *worklog.Task) bool { return t.Done })
+	}
+	if g.app.Done != "" && !g.poll(replica.FirstStartLimit, ended) {
+		g.Stop(g.Failure(g.Replicas()[0], "no task was done within a minute; check --done"))
+	}
 }
 
 // measureTasks computes the field Work of the profile from the tasks and requests so far.

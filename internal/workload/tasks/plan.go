@@ -25,11 +25,19 @@ type planner struct{ replica.Planner }
 // Explore measures the application, and plans and runs its probes.
 func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) error {
 	e := &planner{replica.Planner{Exploration: exploration}}
-	if err := e.MeasureApplication(ctx, MeasureCrash); err != nil {
+	if err := e.measure(ctx); err != nil {
 		return err
 	}
 	e.noteUnseenTasks()
 	return e.Run(ctx, Params(e.Calm.Scenario).TTL, e.planFaults)
+}
+
+// The method "measure" measures the application. It starts probes early if it can; see plan_early.go.
+func (e *planner) measure(ctx context.Context) error {
+	if e.Subject.Application.TTL > 0 && e.SideBySide() {
+		return e.measureEarly(ctx)
+	}
+	return e.MeasureApplication(ctx, MeasureCrash)
 }
 
 // MeasureCrash is the replica.CrashFunc of this workload. It plays and returns a run in which a
@@ -39,24 +47,36 @@ func (Workload) Explore(ctx context.Context, exploration *workload.Exploration) 
 func MeasureCrash(
 	ctx context.Context, play replica.PlayFunc, s scenario.Scenario, m *history.Profile, _ bool,
 ) (*executor.Result, error) {
-	s.Probe = &script.Probe{
-		Script:  replica.InTurn,
-		Point:   script.Point{Step: Work},
-		Fault:   fault.Fault{Effect: fault.Crash},
-		Profile: *m,
-	}
-	hit := func(r *executor.Result) bool { return r.Outcome.Status != executor.ProbeNotReached }
-	crash, err := replica.PlayCrash(ctx, play, s, hit)
+	s.Probe = new(crashProbe(*m))
+	crash, err := replica.PlayCrash(ctx, play, s, hitsTask)
 	if err != nil {
 		return nil, err
 	}
+	storeTakeover(m, crash, s.TTL)
+	return crash, nil
+}
+
+// crashProbe returns the probe that measures the takeover, with the profile m.
+func crashProbe(m history.Profile) script.Probe {
+	return script.Probe{
+		Script:  replica.InTurn,
+		Point:   script.Point{Step: Work},
+		Fault:   fault.Fault{Effect: fault.Crash},
+		Profile: m,
+	}
+}
+
+// hitsTask reports whether the crash in r came during a task.
+func hitsTask(r *executor.Result) bool { return r.Outcome.Status != executor.ProbeNotReached }
+
+// storeTakeover stores in m what a run of crashProbe has shown; see MeasureCrash.
+func storeTakeover(m *history.Profile, crash *executor.Result, ttl history.Duration) {
 	_, wait := Redelivery(crash)
-	m.Takeover = cmp.Or(history.Duration(wait), s.TTL)
+	m.Takeover = cmp.Or(history.Duration(wait), ttl)
 	m.Permanent = wait == 0
 	m.Lease = m.Takeover
 	m.Work.Tasks.Failover = measureFailover(crash.History, m.Work.Every)
 	m.Work.Tasks.Requeue = measureRequeue(crash)
-	return crash, nil
 }
 
 // planFaults plans the probes that have a fault. For the summary that the user sees, it also lists

@@ -61,6 +61,9 @@ func Play(ctx context.Context, app *subjects.Application, s scenario.Scenario, b
 func Params(s scenario.Scenario) history.Params {
 	p := replica.Params(history.KindTasks, s, s.TTL)
 	p.Contract.Delivery = cmp.Or(s.Application.Delivery, history.AtLeastOnce)
+	if isImpatient(*s.Probe) {
+		p.LivenessTTLs = previewTTLs
+	}
 	return p
 }
 

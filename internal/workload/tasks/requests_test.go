@@ -235,7 +235,7 @@ func TestAcknowledgmentsAreLearnedWithoutFaults(t *testing.T) {
 
 func TestFaultWaitsForAssumedAcknowledgments(t *testing.T) {
 	for kinds, waits := range map[string]bool{"": true, "ZREM: leased #": false} {
-		p := &history.Params{TTL: time.Second, Profile: new(history.Profile)}
+		p := &history.Params{TTL: time.Second, Profile: &history.Profile{Takeover: 1, Lease: 1}}
 		p.Contract.Delivery = history.AtLeastOnce
 		p.Profile.Work = history.Work{Every: history.Duration(time.Second), Tasks: history.TaskProfile{Ends: true, AfterTask: kinds}}
 		if got := timeBeforeFault(p); got > limits.LatestAcknowledgment != waits {

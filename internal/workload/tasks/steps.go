@@ -22,9 +22,15 @@ import (
 
 // play plays the script of any probe of an application with tasks, including the first run.
 func (g *group) play() {
-	if g.Measures() {
+	switch {
+	case g.Measures() && isAssumed(g.probe.Profile):
+		g.glance()
+	case g.Measures():
 		g.firstRun()
-	} else {
+	case isAssumed(g.probe.Profile):
+		g.steps()
+		g.stopIfMistaken()
+	default:
 		g.steps()
 	}
 	// ErrStuck means that no new task began or finished in time. Either the replicas are stuck, or
@@ -70,15 +76,25 @@ func (g *group) awaitRecovery(victim *replica.Replica) {
 	// again.
 	g.Wait(g.period() + timing.NextTasks(g.probe.Profile.Work.Every.D()))
 	g.drain()
-	g.tryEachAlone(victim)
+	// The last test takes long and shows no harm to a task, so a preview leaves it to the planned run.
+	if !isAssumed(g.probe.Profile) {
+		g.tryEachAlone(victim)
+	}
 }
 
 // timeBeforeFault returns how long the replicas take tasks before the fault. Some tasks should be
 // finished and acknowledged by then, so that the probe tests that the fault does not make such
-// tasks run again.
+// tasks run again. A preview leaves that test to the planned run of its probe, and so does the run
+// that measures the takeover.
 func timeBeforeFault(p *history.Params) time.Duration {
 	m := p.Profile.Work
 	wait := limits.TaskMargin(p)
+	switch {
+	case isAssumed(*p.Profile):
+		return 0
+	case p.Profile.Takeover == 0:
+		return wait
+	}
 	if m.Tasks.Ends && m.Tasks.AfterTask == "" && p.Contract.Delivery == history.AtLeastOnce {
 		// The checker will see no acknowledgments, and will assume that they come as late as they can.
 		wait += timing.NextTasks(m.Every.D()) + m.Tasks.Length.D() + limits.LatestAcknowledgment
@@ -90,6 +106,14 @@ func timeBeforeFault(p *history.Params) time.Duration {
 // the time for which a task was seen to wait after a crash, whichever is longer.
 func (g *group) period() time.Duration { return limits.NewTiming(g.probe.Profile, g.lease).Period }
 
+// startLimit returns how long a replica may need from its start until it begins a task, or asks for
+// one. It is the timeout for a task, even in a preview that gives up on a task sooner.
+func (g *group) startLimit() time.Duration {
+	p := g.Params()
+	p.LivenessTTLs = 0
+	return limits.TaskTimeout(p)
+}
+
 // startFirst starts the first replica, and waits until it has begun n tasks. If the replica does not
 // get that far, startFirst stops the script with the likely reason.
 func (g *group) startFirst(n int) {
@@ -100,7 +124,7 @@ func (g *group) startFirst(n int) {
 	r.Start()
 	for i := range n {
 		works := func() bool { return r.Status().Units > i }
-		g.Until(limits.TaskTimeout(g.Params()), func() bool { return works() || r.Status().Failures >= exits })
+		g.Until(g.startLimit(), func() bool { return works() || r.Status().Failures >= exits })
 		switch {
 		case works() && r.Unconnected():
 			g.Stop(g.Failure(r, replica.BypassedMessage))
@@ -128,7 +152,7 @@ func (g *group) startOthers(every time.Duration) {
 		g.Wait(every / script.Roles)
 		r.Start()
 	}
-	g.AwaitAsking(limits.TaskTimeout(g.Params()), g.Replicas()[1:])
+	g.AwaitAsking(g.startLimit(), g.Replicas()[1:])
 	// If the backend has no server, AwaitAsking has waited only until each process was started, and
 	// the process may not be ready yet. So also wait until each replica has begun a task, exited, or
 	// made a request since its start. Without a server, a request is a system call on the replicas'

@@ -56,7 +56,7 @@ func worker(bug, address, queue string) {
 	if bug == "prefetches" || bug == "drops-prefetched" {
 		prefetch(bug, address, queue)
 	}
-	take := cmp.Or(map[string]string{"peeks": "PEEK", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
+	take := cmp.Or(map[string]string{"peeks": "PEEK", "reaps-late": "KEEP", "pops": "POP", "remembers": "POP"}[bug], "CLAIM")
 	requeue := map[string]string{"requeues": "REQUEUE", "rechecks": "RECHECK"}[bug]
 	if requeue != "" {
 		take = "POP"
@@ -157,7 +157,7 @@ func startQueue(t *testing.T) string {
 	queues, hidden := map[string][]string{}, map[string]time.Time{}
 	lastWorker := map[string]string{} // by queue, the last worker to send OTHERS
 	taken := map[string]time.Time{}   // when each task was handed out, until it is acknowledged or requeued
-	hides := map[string]time.Duration{"CLAIM": apptest.Lease, "POP": time.Hour}
+	hides := map[string]time.Duration{"CLAIM": apptest.Lease, "KEEP": 6 * apptest.Lease, "POP": time.Hour}
 	serve := func(conn net.Conn) {
 		defer conn.Close()
 		var op, queue, id, skip string
@@ -264,6 +264,20 @@ func TestTasksUnderFaults(t *testing.T) {
 			t.Errorf("no task was interrupted, or the profile is wrong: %+v", s.Profile)
 		}
 	})
+}
+
+// The previews take the interrupted task for lost, because it waits for much longer than declared.
+func TestQueueThatIsSlowerThanDeclaredPasses(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s, err := apptest.Run(t, startQueue(t), workers("reaps-late"), "work/0/crash")
+	if err != nil {
+		t.Fatal(err)
+	}
+	apptest.CheckKinds(t, s, "")
+	if notes := strings.Join(s.Notes, "\n"); !strings.Contains(notes, "more than twice the --ttl") {
+		t.Errorf("got the notes %q", notes)
+	}
 }
 
 func TestWrongClockMeetsShortTasks(t *testing.T) {
