@@ -40,8 +40,9 @@ type Config struct {
 	// Exhaustive runs every probe to its end, as a baseline needs. Otherwise a probe is skipped if it
 	// contains a script that is already known to give two holders. Accepted IDs imply Exhaustive.
 	Exhaustive bool
-	// Budget is how long the run may take. Any time that the default probes leave is spent on longer
-	// scripts and more continuations. The default probes all run, even if they take longer.
+	// Budget, if set, is how long the run may take. If the default probes need longer, the run ends
+	// without them; see Summary.OutOfBudget. Any time that they leave is spent on longer scripts and
+	// more continuations, if the subject is a library and Only is empty.
 	Budget time.Duration
 	// Only, if set, selects probes. An element selects the probe with that name. If there is none,
 	// it selects the probes whose names begin with it, or whose fault or reaction has that name.
@@ -77,6 +78,8 @@ type Progress struct {
 	// more is set if Planned is going to grow; see workload.Facts.MoreProbes.
 	more bool
 	pace pace
+	// deadline is the end of the budget, or zero.
+	deadline time.Time
 }
 
 func (c Config) exhaustive() bool { return c.Exhaustive || c.accepts() }
@@ -109,6 +112,10 @@ type engine struct {
 	deadline time.Time
 	// interrupted is set if the context of Run has ended.
 	interrupted bool
+	// liftLimit keeps the end of the budget from stopping the run; see budget.go.
+	liftLimit func()
+	// outOfBudget is set if the end of the budget has stopped the run.
+	outOfBudget bool
 }
 
 // A tally is what the probes have shown so far.

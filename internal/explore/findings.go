@@ -291,10 +291,13 @@ func (e *engine) summarize() *Summary {
 	e.accountForShown()
 	s.Probes = distinct(s.Probes)
 	s.Planned = len(s.Probes) + unrun
+	if e.outOfBudget {
+		s.OutOfBudget = e.describeUntried(unrun, s.Planned)
+	}
 
 	// Complete the facts, and copy them.
 	e.noteSeen()
-	if e.interrupted || len(e.Only) > 0 || e.Incomplete != "" {
+	if e.interrupted || e.outOfBudget || len(e.Only) > 0 || e.Incomplete != "" {
 		e.Coverage.Partial = true
 	}
 	for _, f := range slices.Sorted(maps.Keys(e.Unsupported)) {

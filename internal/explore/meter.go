@@ -65,6 +65,9 @@ func (m *Meter) Read() Reading {
 		sum.Violations += p.Violations
 		sum.Unconfirmed += p.Unconfirmed
 		sum.more = sum.more || p.more || p.Planned == 0
+		if p.deadline.After(sum.deadline) {
+			sum.deadline = p.deadline
+		}
 		left = max(left, p.pace.left(now)) // the sources run side by side
 	}
 
@@ -81,7 +84,11 @@ func (m *Meter) Read() Reading {
 	if sum.Unconfirmed > 0 {
 		parts = append(parts, fmt.Sprintf("%d unconfirmed", sum.Unconfirmed))
 	}
-	switch {
+	switch budget := sum.deadline.Sub(now); {
+	case sum.Planned == 0:
+	case !sum.deadline.IsZero() && budget <= 0:
+	case budget > 0 && (left == 0 || left > budget || sum.more):
+		parts = append(parts, "at most "+roughly(budget)+" left")
 	case left > 0 && sum.more:
 		parts = append(parts, "at least "+roughly(left)+" left")
 	case left > 0:
@@ -91,18 +98,19 @@ func (m *Meter) Read() Reading {
 	return r
 }
 
-// roughly formats an estimate without digits that would only flicker: "4s", "35s", "1m20s", "12m".
+// roughly formats a time that is left, rounded up so that its digits do not flicker: "4s", "35s",
+// "1m20s", "12m".
 func roughly(d time.Duration) string {
+	unit := time.Minute
 	switch {
 	case d < 10*time.Second:
-		d = max(time.Second, d.Round(time.Second))
+		unit = time.Second
 	case d < time.Minute:
-		d = d.Round(5 * time.Second)
+		unit = 5 * time.Second
 	case d < 5*time.Minute:
-		d = d.Round(10 * time.Second)
-	default:
-		d = d.Round(time.Minute)
+		unit = 10 * time.Second
 	}
+	d = (d + unit - 1).Truncate(unit)
 	if d%time.Minute == 0 {
 		return fmt.Sprintf("%dm", d/time.Minute)
 	}

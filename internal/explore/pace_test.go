@@ -73,5 +73,10 @@ func TestMeterAddsUpItsSources(t *testing.T) {
 		second(Progress{Done: 1, Planned: 13, Violations: 1, pace: oneByOne(11)})
 		time.Sleep(10 * time.Second)
 		want("probing: 2 of 23 in 30s, 2 violations, about 1m50s left")
+
+		second(Progress{Done: 1, Planned: 13, pace: oneByOne(11), deadline: time.Now().Add(time.Hour)})
+		want("probing: 2 of 23 in 30s, 1 violation, about 2m left")
+		second(Progress{Done: 1, Planned: 13, pace: oneByOne(11), deadline: time.Now().Add(12 * time.Second)})
+		want("probing: 2 of 23 in 30s, 1 violation, at most 15s left")
 	})
 }

@@ -45,7 +45,7 @@ func runWorkload(
 	e.groups, _ = e.regroup()
 	failed := slices.ContainsFunc(e.groups, func(g *group) bool { return e.grave(g.symptom) && !g.accepted })
 	switch {
-	case err == nil || e.interrupted:
+	case err == nil || e.interrupted || e.outOfBudget:
 	case errors.Is(err, errFailFast):
 		e.Incomplete = err.Error()
 		e.Note(e.Incomplete)
@@ -66,11 +66,13 @@ func runWorkload(
 
 // explore lets the workload drive the run, and then stops any probes that an error has left running.
 func (e *engine) explore(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer e.queue.clear()
-	defer cancel()
+	defer cancel(nil)
+	e.limitToBudget(cancel)
+	defer e.liftLimit()
 	e.progress()
-	return e.workload.Explore(ctx, &workload.Exploration{
+	err := e.workload.Explore(ctx, &workload.Exploration{
 		Explorer:   e,
 		Facts:      &e.Facts,
 		Subject:    e.subject,
@@ -81,6 +83,8 @@ func (e *engine) explore(ctx context.Context) error {
 		Budget:     e.Budget,
 		Exhaustive: e.exhaustive(),
 	})
+	e.outOfBudget = errors.Is(context.Cause(ctx), errBudget)
+	return err
 }
 
 // Replay plays the one probe of s in new processes, and checks it. backends must contain the

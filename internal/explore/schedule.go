@@ -343,9 +343,3 @@ func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool)
 func (e *engine) RunAll(ctx context.Context) error {
 	return e.RunWhile(ctx, func(x workload.Planned) bool { return x.(*entry).job != nil })
 }
-
-func (e *engine) RunInBudget(ctx context.Context) (more bool, err error) {
-	e.deadline = e.began.Add(e.Budget)
-	err = e.RunAll(ctx)
-	return err == nil && time.Now().Before(e.deadline), err
-}

@@ -55,6 +55,9 @@ type Summary struct {
 	Planned int
 	// Interrupted reports that the context of Run ended before the run did.
 	Interrupted bool
+	// OutOfBudget is set if Config.Budget ended before the default probes did. It says how much was not
+	// tried. The verdict cannot be OK then.
+	OutOfBudget string
 	// Wall is how long the run took.
 	Wall time.Duration
 }
@@ -87,6 +90,8 @@ func (s *Summary) Verdict() (status verdict.Status, reason string) {
 		return verdict.Unknown, "interrupted"
 	case s.Incomplete != "":
 		return verdict.Unknown, s.Incomplete
+	case s.OutOfBudget != "":
+		return verdict.Unknown, s.OutOfBudget
 	case slices.ContainsFunc(s.Findings, func(f finding.Finding) bool { return f.Unconfirmed }):
 		return verdict.Unknown, "a finding is unconfirmed: it did not recur, and a stall may have gone unrecorded"
 	case s.Doubt != "":

@@ -264,6 +264,35 @@ func TestProbesExitCode(t *testing.T) {
 	}
 }
 
+func TestEveryFormatSaysWhatTheBudgetLeftUntried(t *testing.T) {
+	const untried = "the budget of 5s ended: 72 of 80 probes were not tried"
+	for _, want := range []int{ExitViolation, ExitUnknown} {
+		s := probeSummary()
+		s.Planned = 80
+		s.OutOfBudget = untried
+		if want == ExitUnknown {
+			s.Findings = nil
+		}
+		section := Section{Probes: s}
+		if code := ExitCode(nil, section); code != want {
+			t.Errorf("exit code %d, want %d", code, want)
+		}
+		var page, j, x bytes.Buffer
+		if err := errors.Join(HTML(&page, section), JSON(&j, nil, section), JUnit(&x, nil, section)); err != nil {
+			t.Fatal(err)
+		}
+		terminal := strings.Join(strings.Fields(terminalText(t, TerminalOptions{}, section)), " ")
+		for format, text := range map[string]string{"terminal": terminal, "page": page.String(), "JSON": j.String(), "JUnit": x.String()} {
+			if !strings.Contains(text, untried) {
+				t.Errorf("with exit code %d, the %s does not say what was not tried", want, format)
+			}
+		}
+		if !strings.Contains(j.String(), `"out_of_budget": true`) {
+			t.Errorf("with exit code %d, the JSON lacks out_of_budget", want)
+		}
+	}
+}
+
 func TestLimitationNamesItsGrounds(t *testing.T) {
 	s := probeSummary()
 	for _, r := range s.Probes {

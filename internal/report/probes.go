@@ -30,6 +30,8 @@ type probeData struct {
 	Calls    []workload.Call   `json:"calls,omitempty"`
 	Planned  int               `json:"planned"`
 	Probes   []probeStatus     `json:"probes"`
+	// OutOfBudget reports that the budget ended before the default probes did.
+	OutOfBudget bool `json:"out_of_budget,omitempty"`
 }
 
 type probeStatus struct {
@@ -84,7 +86,7 @@ func probesView(s *explore.Summary) *view {
 	if s.Interrupted {
 		reason = cmp.Or(reason, "interrupted")
 	}
-	v.Outcome = clauses(probesOutcome(s, v.Findings), reason)
+	v.Outcome = clauses(probesOutcome(s, v.Findings), reason, when(s.OutOfBudget != reason, s.OutOfBudget))
 	for _, seen := range s.Seen {
 		v.Warnings = append(v.Warnings, "seen: "+seen)
 	}
@@ -92,6 +94,7 @@ func probesView(s *explore.Summary) *view {
 		v.NotTested = append(v.NotTested, n.What+": "+n.Why)
 	}
 	v.probing = &probeData{Library: s.Library, Bounds: s.Coverage, Contract: s.Contract, Profile: s.Profile, Calls: s.Calls, Planned: s.Planned}
+	v.probing.OutOfBudget = s.OutOfBudget != ""
 	covered, undecided := table{Title: "covered"}, v.addProbes(s.Probes)
 	if text := s.Coverage.String(); text != "" {
 		covered.add(text)
@@ -125,7 +128,10 @@ func (v *view) addProbes(probes []*executor.Result) []table {
 
 // probesOutcome returns the answer in a few words, such as "2 findings in 84 probes; 1 warning".
 func probesOutcome(s *explore.Summary, findings []entry) string {
-	n := map[string]int{"not reached": s.Count(executor.ProbeNotReached), "unknown": s.Count(executor.ProbeUnknown), "not run": s.Planned - len(s.Probes)}
+	n := map[string]int{"not reached": s.Count(executor.ProbeNotReached), "unknown": s.Count(executor.ProbeUnknown)}
+	if s.OutOfBudget == "" { // which has this number too
+		n["not run"] = s.Planned - len(s.Probes)
+	}
 	n["without a takeover"] = s.Count(executor.ProbeNoTakeover)
 	for i := range findings {
 		n[findings[i].Label()]++
@@ -170,7 +176,7 @@ func unsent(calls []workload.Call, f finding.Finding) string {
 // probesHash returns a hash of the scenario and of all simulated probes with their results, or "" if they
 // cannot be repeated exactly.
 func probesHash(s *explore.Summary) string {
-	if s.Interrupted || !scenario.Simulated(s.Scenario.Backend) {
+	if s.Interrupted || s.OutOfBudget != "" || !scenario.Simulated(s.Scenario.Backend) {
 		return ""
 	}
 	h := fnv.New64a()

@@ -37,9 +37,9 @@ type Exploration struct {
 	// Exhaustive is set if a baseline may accept violations, so that the exploration can pass despite
 	// them.
 	Exhaustive bool
-	// Budget is how long the whole exploration may take. The workload first runs its usual probes.
-	// If time is left, it may plan further ones, such as longer scripts. If Budget is 0, only the
-	// usual probes run.
+	// Budget is how long the whole exploration may take, or 0 if there is no limit. The workload first
+	// runs its usual probes. If the budget ends meanwhile, so does the context of Explore. If time is
+	// left, the workload may plan further probes, such as longer scripts, for Explorer.RunInBudget.
 	Budget time.Duration
 }
 
@@ -119,7 +119,8 @@ type Explorer interface {
 	// finding has been confirmed by the repeated runs that it needs.
 	RunAll(context.Context) error
 	// RunInBudget is like RunAll, but drops the probes that have not started when the budget ends.
-	// It reports whether there is time for more.
+	// It reports whether there is time for more. The workload must call it only when its usual probes
+	// are done, because the probes that it drops do not keep the verdict from being OK.
 	RunInBudget(context.Context) (more bool, err error)
 	// Repeat queues one more run of a planned probe, unless a run is queued already.
 	Repeat(Planned)

@@ -41,7 +41,7 @@ crashes and lost responses, in a deterministic simulator and on real servers.
 Exit codes:
   0  no violation, or only those that the baseline accepts
   1  violation
-  2  unknown: a checker gave up, the run was interrupted, too little happened,
+  2  unknown: a checker gave up, the run was cut short, too little happened,
      a stall may explain a failure, or the lock contradicts its declaration
   3  could not run, or could not write a result
 A crash ends it with SIGABRT, which a shell reports as 134 (Windows: 2).

@@ -61,6 +61,9 @@ reported, but do not fail the run.
 With --subject given twice, the clients alternate between the two, as in a
 rolling upgrade. All probes then run twice, so that faults hit each subject.
 
+The probes that most often find bugs run first. If --budget ends before the
+default probes do, the result says how many were not tried, and is never OK.
+
 A baseline lists known findings, one per line, so that only new ones fail the
 run. An ID alone accepts its whole finding. --update-baseline writes "ID only"
 or "ID covers ID2 ID3", which accept just the failures that were seen.
@@ -88,7 +91,7 @@ func (f *probeFlags) register(fl *pflag.FlagSet) {
 	registerProcesses(fl, &f.processes)
 	fl.BoolVar(&f.strict, "strict", false, "treat warnings and limitations as violations")
 	fl.BoolVar(&f.failFast, "fail-fast", false, "stop at the first confirmed violation that the baseline does not accept")
-	fl.DurationVar(&f.budget, "budget", 0, "run for this long, with longer scripts once the default probes are done")
+	fl.DurationVar(&f.budget, "budget", 0, "stop after this long; a library gets longer scripts if time is left")
 	fl.StringVar(&f.baseline, "baseline", "", "accept the findings that this `file` lists")
 	fl.BoolVar(&f.updateBaseline, "update-baseline", false, "add this run's violations to the baseline, which is created if necessary")
 	fl.StringSliceVar(&f.only, "only", nil, "run only the probe with this `name`, or else those that begin with it; may be repeated")
@@ -102,10 +105,6 @@ func (f *probeFlags) validate() error {
 	switch {
 	case f.budget < 0:
 		return fmt.Errorf("--budget is %s and must not be negative", f.budget)
-	case f.budget > 0 && len(f.only) > 0:
-		return errors.New("--budget adds probes and --only selects some; give one of them")
-	case f.budget > 0 && f.application.Given():
-		return errors.New("--budget adds longer scripts, and an application has none")
 	case slices.Contains(f.only, ""):
 		return errors.New("--only is empty; give the name of a probe, or its beginning")
 	case f.updateBaseline && f.baseline == "":
@@ -227,10 +226,15 @@ func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (
 	return report.Section{Probes: summary, NotTested: world.Unshared(subject, summary.Scenario.Settings(0))}, nil
 }
 
-// update adds the new violations to the baseline, unless the run was interrupted.
+// update adds the new violations to the baseline, unless the run was cut short. The IDs of such a run
+// may differ from those of a whole one.
 func (f *probeFlags) update(s *explore.Summary, out *output) {
 	if s.Interrupted {
 		s.Notes = append(s.Notes, f.baseline+" was not updated, because the run was interrupted")
+		return
+	}
+	if s.OutOfBudget != "" {
+		s.Notes = append(s.Notes, f.baseline+" was not updated, because the budget ended before the run did")
 		return
 	}
 	added, err := explore.UpdateBaseline(f.baseline, s)

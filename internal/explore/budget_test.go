@@ -1,0 +1,91 @@
+package explore_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/linearizability/verdict"
+)
+
+// A timedQueue is a fakeQueue whose runs take time: the probe with the index i takes i+1 minutes.
+type timedQueue struct {
+	fakeQueue
+	// spends makes the workload spend the rest of the budget on further probes, one at a time.
+	spends bool
+}
+
+func (q timedQueue) NewPlayer(setting workload.Setting) workload.Player {
+	player := q.fakeQueue.NewPlayer(setting)
+	return workload.NewPlayer(setting, func(ctx context.Context, _ subjects.Subject, s scenario.Scenario, _ []backend.Kind) (*executor.Result, error) {
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-time.After(time.Duration(s.Probe.Point.Index+1) * time.Minute):
+			return player.Play(ctx, s, workload.Assignment{})
+		}
+	})
+}
+
+func (q timedQueue) Explore(ctx context.Context, e *workload.Exploration) error {
+	e.MoreProbes = q.spends
+	err := q.fakeQueue.Explore(ctx, e)
+	further := queueProbes()[0]
+	for more := q.spends && err == nil; more; {
+		further.Point.Step += "x"
+		e.Add(further)
+		more, err = e.RunInBudget(ctx)
+	}
+	return err
+}
+
+func TestBudget(t *testing.T) {
+	measures := func(ctx context.Context, e *workload.Exploration) error {
+		_, err := e.Measure(ctx, queueProbes()[3:], 0)
+		return err
+	}
+	buggy := fakeQueue{runs: map[int][]string{0: {runsTwice}}}
+	const second = time.Second
+	for name, c := range map[string]struct {
+		queue        timedQueue
+		budget, wall time.Duration
+		verdict      verdict.Status
+		untried      string
+	}{
+		"too short":     {timedQueue{}, 150 * second, 150 * second, verdict.Unknown, "2m30s ended: 2 of 4 probes were not tried"},
+		"follow-ups":    {timedQueue{spends: true}, 200 * second, 200 * second, verdict.Unknown, "1 of 4 probes was not tried, nor any follow-ups"},
+		"a violation":   {timedQueue{fakeQueue: buggy}, 90 * second, 90 * second, verdict.Violation, "3 of 4 probes were not tried"},
+		"measuring":     {timedQueue{fakeQueue: fakeQueue{measure: measures}}, second, second, verdict.Unknown, "before the probes were planned"},
+		"only a limit":  {timedQueue{}, time.Hour, 4 * time.Minute, verdict.OK, ""},
+		"time to spare": {timedQueue{spends: true}, 330 * second, 6 * time.Minute, verdict.OK, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				config := explore.Config{Budget: c.budget, Accepted: []string{"work/gone/task-lost"}}
+				s, err := explore.RunWorkload(t.Context(), c.queue, subjects.Subject{}, scenario.Scenario{}, config)
+				if err != nil {
+					t.Fatal(err)
+				}
+				wantVerdict(t, s, c.verdict)
+				cut := c.untried != ""
+				if s.Wall != c.wall || s.Interrupted || cut != (s.OutOfBudget != "") || !strings.HasSuffix(s.OutOfBudget, c.untried) {
+					t.Errorf("after %s (interrupted: %t): %q", s.Wall, s.Interrupted, s.OutOfBudget)
+				}
+				s.NoteStale(config)
+				stale := slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, "not found in this run") })
+				if stale == cut {
+					t.Errorf("notes: %q", s.Notes)
+				}
+			})
+		})
+	}
+}
