@@ -64,7 +64,8 @@ func wantExit(ts *testscript.TestScript, want int, command []string) {
 }
 
 // cmdRejects checks that a command is rejected cleanly: it exits with code 3, creates no
-// files, and prints only one line, on standard error, which contains every TEXT.
+// files, and prints only one line, on standard error, which contains every TEXT. On a slow
+// host, lines of progress may come first.
 //
 //	rejects PROGRAM [ARG...] => TEXT...
 func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
@@ -74,7 +75,7 @@ func cmdRejects(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	before := scriptFiles(ts)
 	wantExit(ts, 3, args[:arrow])
-	stderr := ts.ReadFile("stderr")
+	stderr := regexp.MustCompile(`^(measuring: .*\n)*`).ReplaceAllString(ts.ReadFile("stderr"), "")
 	if ts.ReadFile("stdout") != "" || !regexp.MustCompile(`^`+args[0]+`: .*\n$`).MatchString(stderr) {
 		ts.Fatalf("want one line on standard error and no other output")
 	}
