@@ -47,6 +47,9 @@ type Config struct {
 	// Only, if set, selects probes. An element selects the probe with that name. If there is none,
 	// it selects the probes whose names begin with it, or whose fault or reaction has that name.
 	Only []string
+	// List ends the run after the measurement, with the names of the probes in Summary.Listed. The
+	// summary has only those runs of the measurement that show a possible violation.
+	List bool
 	// FailFast ends the run at the first confirmed violation that is not accepted.
 	FailFast bool
 	// Found, if set, is called with each violation that is not accepted, on the goroutine of Run. The
@@ -116,6 +119,8 @@ type engine struct {
 	liftLimit func()
 	// outOfBudget is set if the end of the budget has stopped the run.
 	outOfBudget bool
+	// listed has the names for Summary.Listed.
+	listed []string
 }
 
 // A tally is what the probes have shown so far.

@@ -311,6 +311,7 @@ func (e *engine) summarize() *Summary {
 	s.Seen = e.Seen
 	s.NotTested = e.NotTested
 	s.Notes = e.Notes
+	s.Listed = e.listed
 	s.Incomplete = e.Incomplete
 	s.Wall = time.Since(e.began)
 	if e.Strict {

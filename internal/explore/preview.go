@@ -18,7 +18,8 @@ import (
 func (e *engine) Preview(probes []script.Probe) {
 	// A simulation is over before a preview could be read. The jobs of a Remote must be the same in
 	// each attempt, so that it can resume, and which previews start is a matter of timing.
-	if e.simulated() || e.Remote != nil || e.started {
+	// With Config.List, no probe is played.
+	if e.simulated() || e.Remote != nil || e.started || e.List {
 		return
 	}
 	for _, p := range selectPreviews(probes, e.Only) {

@@ -45,7 +45,7 @@ func runWorkload(
 	e.groups, _ = e.regroup()
 	failed := slices.ContainsFunc(e.groups, func(g *group) bool { return e.grave(g.symptom) && !g.accepted })
 	switch {
-	case err == nil || e.interrupted || e.outOfBudget:
+	case err == nil || e.interrupted || e.outOfBudget || errors.Is(err, errListed):
 	case errors.Is(err, errFailFast):
 		e.Incomplete = err.Error()
 		e.Note(e.Incomplete)

@@ -81,7 +81,9 @@ func (e *engine) enqueue(x *entry) {
 		return e.stillWanted(x)
 	}
 	x.job.late = func(r report) { e.recordLate(x, r) }
-	e.queue.push(x.job)
+	if !e.List {
+		e.queue.push(x.job)
+	}
 }
 
 // Start adds the selected probes to the queue that have no run yet or need a retry, and updates the
@@ -323,6 +325,9 @@ func (e *engine) isSettled(g *group) bool {
 
 func (e *engine) RunWhile(ctx context.Context, busy func(workload.Planned) bool) error {
 	e.Start()
+	if e.List {
+		return e.list()
+	}
 	// Report the size of the plan before the first review, because an adopted run may have failed
 	// already, and so end the exploration.
 	e.progress()

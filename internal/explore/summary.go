@@ -53,6 +53,8 @@ type Summary struct {
 	Doubtful *executor.Result
 	// Planned is the number of probes. It is greater than len(Probes) only if the run ended early.
 	Planned int
+	// Listed has, with Config.List, the names of the probes in the order in which they would start.
+	Listed []string
 	// Interrupted reports that the context of Run ended before the run did.
 	Interrupted bool
 	// OutOfBudget is set if Config.Budget ended before the default probes did. It says how much was not

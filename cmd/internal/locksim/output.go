@@ -32,7 +32,7 @@ type outputFlags struct {
 	html  string // report of the first section
 	// verbose prints all details instead of a summary.
 	verbose bool
-	// noFolder is set for a command that only reads a run.
+	// noFolder is set for a command that only reads a run, or only lists probes.
 	noFolder bool
 }
 
@@ -216,9 +216,12 @@ func (s *sink) write(errs []string, sections []report.Section) error {
 // taken by another run, an input or another result of this command, it appends a number.
 func (o *output) writeFolder(s *report.Section) (err error) {
 	var name string
+	if o.flags.noFolder {
+		return nil
+	}
 	if s.Probes != nil {
 		name = probeFolderName(s.Probes.Scenario)
-	} else if r := s.Sample(); r != nil && !o.flags.noFolder {
+	} else if r := s.Sample(); r != nil {
 		name = folderName(r.Scenario)
 	} else {
 		return nil

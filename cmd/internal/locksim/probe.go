@@ -44,6 +44,7 @@ type probeFlags struct {
 
 func probeCommand() *cobra.Command {
 	var f probeFlags
+	var list bool
 	cmd := &cobra.Command{
 		Use:   "probe [-- COMMAND...]",
 		Short: "Try every fault at every request of a lock",
@@ -73,12 +74,19 @@ or "ID covers ID2 ID3", which accept just the failures that were seen.
   locksim probe --backend redis --subject 'exec:python3 mylock.py'
   locksim probe --backend etcd --work '^tick' -- etcdctl lock {lock} ./job
   locksim probe --backend redis --task '^begin (\S+)' -- ./scheduler
+  locksim probe --subject natslock --list
   locksim probe --subject natslock --only release/
   locksim probe --subject natslock --baseline known.txt --update-baseline`,
 		Args: f.application.Args,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if list {
+				return f.listProbes(cmd)
+			}
+			return f.run(cmd)
+		},
 	}
 	f.register(cmd.Flags())
+	cmd.Flags().BoolVar(&list, "list", false, "only measure the lock, and print the names of its probes in their order")
 	registerCompletions(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
 	return cmd
