@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -133,4 +134,11 @@ func (s sample) leavesLockTaken(symptom verdict.Symptom) bool {
 	passes := slices.ContainsFunc(calls, func(c script.Call) bool { return c.Verb() == script.VerbPass })
 	plain := len(calls) > 0 && !p.HasFault() && !calls.Disturbs() && !passes
 	return plain && (symptom.Kind == verdict.Stuck || symptom.Kind == verdict.NotFreed)
+}
+
+// lacksSuccessor reports whether the symptom of s is that no replica works after a preview has crashed
+// one. Such a preview has waited for several of the leases that the user or the requests have stated.
+func (s sample) lacksSuccessor(symptom verdict.Symptom) bool {
+	crashes := s.Scenario.Probe.Fault.Effect == fault.Crash
+	return s.preview && s.Params.HasReplicas() && crashes && symptom.Kind == verdict.Stuck
 }

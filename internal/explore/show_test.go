@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -105,6 +106,21 @@ func TestLockThatStaysTakenExplainsAFailedMeasurement(t *testing.T) {
 		s := e.summarize()
 		if len(v.found) != want || len(s.Findings) != want || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
 			t.Errorf("%s: shown %d, findings %+v", name, len(v.found), s.Findings)
+		}
+	}
+}
+
+// The measurement waits for minutes before it gives up on a takeover.
+func TestMissingTakeoverIsShownButDoesNotCount(t *testing.T) {
+	stuck := verdict.Symptom{Kind: verdict.Stuck, Property: verdict.CallReturns, Timing: true}
+	for effect, want := range map[fault.Effect]int{fault.Crash: 1, fault.Partition: 0} {
+		e, v := watchedEngine()
+		r := e.resultOf(script.Probe{Script: "in-turn", Point: script.Point{Step: "leader"}, Fault: fault.Fault{Effect: effect}}, stuck)
+		r.Params = history.Params{Kind: history.KindLeader, Profile: &history.Profile{Work: history.Work{Every: 1}}}
+		e.addPreview(report{result: r}, 0)
+		e.adoptRemainingSamples()
+		if s := e.summarize(); len(v.found) != want || len(s.Findings) > 0 {
+			t.Errorf("%s: shown %d, findings %+v", effect, len(v.found), s.Findings)
 		}
 	}
 }
