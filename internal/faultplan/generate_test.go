@@ -3,6 +3,7 @@ package faultplan
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +15,15 @@ import (
 )
 
 const seeds = 2000
+
+// fullPlans returns the plan of fullConfig for each seed. Several tests read these plans, and none may change them.
+var fullPlans = sync.OnceValue(func() []fault.Plan {
+	var plans []fault.Plan
+	for seed := range uint64(seeds) {
+		plans = append(plans, Generate(newSeeded(seed), fullConfig()))
+	}
+	return plans
+})
 
 func TestGenerateValidAndNonEmpty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -68,7 +78,7 @@ func TestGenerateIsDeterministic(t *testing.T) {
 func TestGenerateKindsAreIndependent(t *testing.T) {
 	exceptions, compared := 0, 0
 	for seed := range uint64(seeds) {
-		full := Generate(newSeeded(seed), fullConfig())
+		full := fullPlans()[seed]
 		added := fault.Effects()[seed%uint64(len(fault.Effects()))]
 		g := fullConfig()
 		g.Effects = without(g.Effects, added)
@@ -131,8 +141,8 @@ func TestGenerateKeepsSingleKind(t *testing.T) {
 
 func TestGenerateSwarmVariesKinds(t *testing.T) {
 	on := make(map[fault.Effect]int)
-	for seed := range uint64(seeds) {
-		for _, k := range EffectsOf(Generate(newSeeded(seed), fullConfig())) {
+	for _, plan := range fullPlans() {
+		for _, k := range EffectsOf(plan) {
 			on[k]++
 		}
 	}
@@ -145,8 +155,8 @@ func TestGenerateSwarmVariesKinds(t *testing.T) {
 
 func TestGenerateCapsWholeRunLoss(t *testing.T) {
 	g := fullConfig()
-	for seed := range uint64(seeds) {
-		for _, f := range Generate(newSeeded(seed), g) {
+	for seed, plan := range fullPlans() {
+		for _, f := range plan {
 			if f.Duration == g.Until && f.Chance > maxWholeRunPerMille {
 				t.Fatalf("seed %d: %s", seed, f)
 			}
@@ -164,8 +174,7 @@ func TestGenerateCoversBoundaries(t *testing.T) {
 			met[what]++
 		}
 	}
-	for seed := range uint64(seeds) {
-		plan := Generate(newSeeded(seed), g)
+	for _, plan := range fullPlans() {
 		var fastest, slowest, together, whole bool
 		for i, f := range plan {
 			d := f.Duration
