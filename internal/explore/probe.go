@@ -25,7 +25,21 @@ import (
 // faults, the error wraps executor.ErrSetup. If an error comes after a violation that c.Accepted
 // does not list, Run normally returns a summary instead, whose notes have the error.
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c Config) (*Summary, error) {
+	if err := CheckOnly(subject, c.Only); err != nil {
+		return nil, err
+	}
 	return runWorkload(ctx, registry.ForSubject(subject), subject, s, c)
+}
+
+// CheckOnly returns an error if one of the names, as an element of Config.Only, can select no probe
+// of any subject with the same workload. It starts nothing.
+func CheckOnly(subject subjects.Subject, names []string) error {
+	for _, name := range names {
+		if err := registry.ForSubject(subject).CheckName(name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runWorkload is Run with the workload w.

@@ -8,7 +8,7 @@ import (
 // UnknownWord returns a one-line error that lists the accepted words.
 func UnknownWord(what, word string, accepted []string) error {
 	hint := ""
-	if near := nearest(word, accepted); near != "" {
+	if near := Nearest(word, accepted); near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
 	return fmt.Errorf("unknown %s %q%s (accepted: %s)", what, word, hint, strings.Join(accepted, ", "))
@@ -17,9 +17,9 @@ func UnknownWord(what, word string, accepted []string) error {
 // Unknown returns the error for an effect that is not in the table.
 func Unknown[E ~string](effect E) error { return UnknownWord("effect", string(effect), Names()) }
 
-// nearest returns the first word with the smallest edit distance to given, or "" if more than half
+// Nearest returns the first word with the smallest edit distance to given, or "" if more than half
 // of given would have to change.
-func nearest(given string, words []string) string {
+func Nearest(given string, words []string) string {
 	const longest = 64 // longer input is not a typo
 	if given == "" || len(given) > longest {
 		return ""

@@ -5,10 +5,13 @@ package workload
 
 import (
 	"fmt"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor/script"
+	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Select restricts the plan to the probes that the names in e.Only select. It marks all other probes
@@ -54,14 +57,44 @@ func (e *Exploration) LookUp(name string) []Planned {
 	}
 	// The named probe may be aimed at a request that the lock no longer sends, for example after a
 	// bug fix.
-	step, variant := SplitName(name)
-	nearest := e.Where(func(x Planned) bool {
-		return x.Probe().Point.Step == step && strings.HasSuffix(x.Probe().Name(), "/"+variant)
-	})
+	nearest := e.Where(func(x Planned) bool { return standsIn(x.Probe(), name) })
 	if len(nearest) > 0 {
 		e.Note(fmt.Sprintf("this lock has no request for the probe %s, so the nearest ones were run", name))
 	}
 	return nearest
+}
+
+// standsIn reports whether p has the step, the fault and the reaction of the named probe.
+func standsIn(p script.Probe, name string) bool {
+	step, variant := SplitName(name)
+	return p.Point.Step == step && strings.HasSuffix(p.Name(), "/"+variant)
+}
+
+// CheckName returns an error if the name selects none of the possible probes, by the rules of
+// Exploration.LookUp. A possible probe at one request stands for that probe at every request of its
+// step. The parameter "subjects" names the workload's subjects in the error, as in "a library".
+func CheckName(name string, possible []script.Probe, subjects string) error {
+	_, rest, _ := strings.Cut(name, "/")
+	number, _, _ := strings.Cut(rest, "/")
+	index, _ := strconv.Atoi(number) // 0 if the name has no number
+	renumber := func(p script.Probe) script.Probe {
+		if p.Point.Index > 0 && index > 0 {
+			p.Point.Index = index
+		}
+		return p
+	}
+	if slices.ContainsFunc(possible, func(p script.Probe) bool { return Matches(renumber(p), name) || standsIn(p, name) }) {
+		return nil
+	}
+	var names []string
+	for _, p := range possible {
+		names = append(names, renumber(p).Name(), p.Point.Step, p.FaultName(), string(p.Reaction), path.Join(p.FaultName(), string(p.Reaction)))
+	}
+	hint := ""
+	if near := faulttable.Nearest(name, names); near != "" {
+		hint = fmt.Sprintf("\ndid you mean %q?", near)
+	}
+	return fmt.Errorf("%q selects no probe of %s%s", name, subjects, hint)
 }
 
 // SplitName returns what comes before and after the number in the name of a probe. That number says

@@ -57,6 +57,9 @@ type Workload interface {
 	// Prepare adds the workload's own settings to the scenario s. All probes of the subject share
 	// that scenario.
 	Prepare(subject subjects.Subject, s *scenario.Scenario)
+	// CheckName returns an error if the name, as an element of Exploration.Only, can select no probe of
+	// any subject. It starts nothing. Explore may still find that its subject has no such probe.
+	CheckName(name string) error
 
 	// NewPlayer returns a player for the probes of a subject. The caller must close it.
 	NewPlayer(Setting) Player
@@ -89,6 +92,10 @@ type Defaults struct{}
 
 // Prepare leaves the scenario as it is.
 func (Defaults) Prepare(subjects.Subject, *scenario.Scenario) {}
+
+// CheckName accepts every name. To refuse misspelled names before the subject is measured, a workload
+// passes all of its possible probes to the function [CheckName].
+func (Defaults) CheckName(string) error { return nil }
 
 // Name normally blames the fault of the probe and the step in which the fault began. But some
 // symptoms do not depend on the step. One is a limitation, which the lock has no means to prevent.

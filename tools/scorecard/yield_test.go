@@ -23,6 +23,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/leader"
+	workloads "github.com/lockproof/lockproof/internal/workload/registry"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
@@ -48,6 +49,11 @@ func TestYieldMatchesRecordedFindings(t *testing.T) {
 		want += "\n"
 		for _, line := range rankPatterns(r[kind]) {
 			want += fmt.Sprintf("%-7s %-58s %2d\n", kind, line.pattern, line.gain)
+			// A recorded name may have gone out of use, and its line would then rank no probe.
+			name := strings.NewReplacer("*", "1", "...", "1/crash").Replace(line.pattern)
+			if err := workloads.ForKind(kind).(workload.Workload).CheckName(name); err != nil {
+				t.Error(err)
+			}
 		}
 	}
 	if *update {

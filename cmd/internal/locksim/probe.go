@@ -156,12 +156,28 @@ func (f *probeFlags) prepare(cmd *cobra.Command) error {
 	if err := cmp.Or(cli.Positive(cmd, "ttl"), f.parseSubjects(), f.validate()); err != nil {
 		return err
 	}
+	if err := f.checkOnly(); err != nil {
+		return err
+	}
 	if !f.application.Given() {
 		return f.checkLinked(cmd.Context(), f.backend)
 	}
 	application, err := f.lookUp(cmd.Context())
 	f.subject = application.Name
 	return err
+}
+
+// checkOnly refuses a value of --only that cannot select a probe. It does not look the subject up,
+// because that starts an adapter.
+func (f *probeFlags) checkOnly() error {
+	var subject subjects.Subject
+	if f.application.Given() {
+		subject.Application = &f.application.Application
+	}
+	if err := explore.CheckOnly(subject, f.only); err != nil {
+		return fmt.Errorf("--only: %w\nlocksim probe --list prints the names of the probes", err)
+	}
+	return nil
 }
 
 // open calls prepare, reads the baseline, and opens the result files. Those must not be among the inputs.

@@ -254,6 +254,45 @@ func Generate(a Abilities) (scripts []Sequence) {
 	return scripts
 }
 
+// Alternatives returns the sequences that differ from the named one at most in their last call, and
+// whose calls are legal for some lock. The last call of the name may be incomplete, as in
+// "A.acquire+B.w". If an earlier call is unknown or illegal, the sequences end in the place of that call.
+func Alternatives(name string) (all []Sequence) {
+	words := strings.Split(name, "+")
+	a := everything
+	a.Threads = true
+	for _, a.Fixed = range []bool{false, true} {
+		m := model{Abilities: a}
+		var begun Sequence
+		for _, word := range words[:len(words)-1] {
+			c, known := callsByName()[word]
+			if !known {
+				break
+			}
+			next, legal := m.after(c)
+			if !legal {
+				break
+			}
+			m = next
+			begun = append(begun, c)
+		}
+		for last := range m.all(1) {
+			all = append(all, slices.Concat(begun, last))
+		}
+	}
+	return all
+}
+
+// Steps returns every step in which a fault can begin, for any lock. The caller must not modify the list.
+var Steps = sync.OnceValue(func() (steps []Step) {
+	for _, s := range Sites(everything) {
+		if !slices.Contains(steps, s.step()) {
+			steps = append(steps, s.step())
+		}
+	}
+	return steps
+})
+
 // A Situation is the state in which a fault has left the victim and the contender. It decides which
 // continuations can follow the fault.
 type Situation struct{ Victim, Contender Lease }

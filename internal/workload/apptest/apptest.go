@@ -28,7 +28,16 @@ const Lease = 2 * time.Second
 func Run(t *testing.T, backendName string, a subjects.Application, only ...string) (*explore.Summary, error) {
 	subject := subjects.Subject{Spec: subject.Spec{Name: scenario.ApplicationPrefix + "test"}, Application: &a}
 	config := explore.Config{Backends: []backend.Kind{backend.None()}, Only: only}
-	return explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, config)
+	s, err := explore.Run(t.Context(), subject, scenario.Scenario{Backend: backendName}, config)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range s.Probes {
+		if err := explore.CheckOnly(subject, []string{r.Scenario.Probe.Name()}); err != nil {
+			t.Errorf("the name of a probe that has run is refused: %v", err)
+		}
+	}
+	return s, nil
 }
 
 // SideBySide runs a subtest for each key. They mostly wait, so there are more than t.Parallel would

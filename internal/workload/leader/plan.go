@@ -224,6 +224,24 @@ func (e *planner) planFaults() {
 	e.noteSlowStandby()
 }
 
+// CheckName returns an error if the name can select no probe of any application with a leader.
+func (Workload) CheckName(name string) error {
+	// A service that sends requests of every class has all probes, except for some at the start of a job.
+	all := history.Traffic{Lock: true, Work: true}
+	work := history.Work{Leader: all, Standby: all}
+	request := fault.Trigger{Nth: 1}
+	possible := slices.Concat(
+		[]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}},
+		Probes(work, time.Second), // no name depends on the lease
+		StartProbes([]fault.Trigger{request}, true),
+		TakeoverProbes([]fault.Trigger{request}),
+		lateReplyProbes(work, Leader, request),
+		lateReplyProbes(work, Starting, request),
+		lateReplyProbes(work, Takeover, request),
+	)
+	return workload.CheckName(name, possible, "an application with a leader")
+}
+
 const (
 	// maxStartSites limits how many requests get probes of their own, among those that a replica
 	// sends when it starts or takes over.

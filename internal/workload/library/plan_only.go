@@ -9,11 +9,70 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 )
+
+// CheckName returns an error if the name can select no probe of any library.
+func (Workload) CheckName(name string) error {
+	const subjects = "a library"
+	if _, second, ok := strings.Cut(name, "/then/"); ok {
+		if err := workload.CheckName("then/"+second, possibleSecondFaults(), subjects); err != nil {
+			return err
+		}
+	}
+	parent := workload.ParentName(name)
+	return workload.CheckName(parent, possibleProbes(parent), subjects)
+}
+
+// possibleProbes returns the probes with at most one fault that some library may have. There is no end
+// to the generated scripts, so it includes only those that the given name could mean.
+func possibleProbes(name string) (probes []script.Probe) {
+	first, _, _ := strings.Cut(name, "/")
+	for _, s := range script.Alternatives(first) {
+		probes = append(probes, script.Probe{Script: s.String()})
+	}
+	// The name of a probe with a fault may begin with its script, in place of its step; see planStep.
+	if step := (script.Probe{Script: first}).FindStep(); step.Name != "" {
+		probes = append(probes, possibleFaults(step, first)...)
+	}
+	return append(probes, namedProbes()...)
+}
+
+// namedProbes returns the hand-written scripts, and the probes whose names begin with their steps.
+var namedProbes = sync.OnceValue(func() (probes []script.Probe) {
+	for _, s := range script.Scripts() {
+		probes = append(probes, script.Probe{Script: s.Name})
+	}
+	for _, step := range script.Steps() {
+		probes = append(probes, possibleFaults(step, step.Name)...)
+	}
+	return probes
+})
+
+// possibleSecondFaults returns a probe for each second fault, whose name is that of the second fault.
+func possibleSecondFaults() (probes []script.Probe) {
+	for _, step := range script.Steps() {
+		probes = append(probes, possibleFaults(step, "then")...)
+	}
+	return probes
+}
+
+// possibleFaults returns the probes at the start of the step and at its first request. Their names begin
+// with the given label.
+func possibleFaults(step script.Step, label string) (probes []script.Probe) {
+	for _, index := range []int{0, 1} {
+		p := script.Probe{Point: script.Point{Step: label, Index: index}}
+		for p.Fault, p.Reaction = range step.Faults(fault.Trigger{Nth: index}, time.Second) { // no name depends on the lease
+			probes = append(probes, p)
+		}
+	}
+	return probes
+}
 
 // lookUp returns the planned probes that a name from e.Only selects. For the name of a follow-up, it
 // returns the parent. If no probe matches, it returns the substitute that scriptInstead finds, if

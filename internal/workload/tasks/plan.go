@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
@@ -105,6 +106,16 @@ func (e *planner) planFaults() {
 	if !e.Profile.Permanent && m.Ends && m.Length < e.Profile.Takeover {
 		e.NoteNotTested("a task that outlasts its lease", "if yours can, do a second run with such a task")
 	}
+}
+
+// CheckName returns an error if the name can select no probe of any application with tasks.
+func (Workload) CheckName(name string) error {
+	// An application has all probes if it has a load, and every sort of request in every step.
+	const requests = "request\nrequest" + findsOrphan
+	m := history.TaskProfile{Loaded: true, Claim: requests, Ack: requests, Requeue: requests}
+	p := history.Params{TTL: time.Second, Profile: &history.Profile{Work: history.Work{Tasks: m}}} // no name depends on the lease
+	possible := append([]script.Probe{{Script: replica.InTurn}, {Script: replica.Together}}, Probes(p)...)
+	return workload.CheckName(name, possible, "an application with tasks")
 }
 
 // noteUnseenTasks tells the user what cannot be checked because the ends of tasks, or their
