@@ -33,8 +33,6 @@ type Lab struct {
 	// the run fails with sim.ErrStuck. Zero means the default of sim.Config.
 	StuckAfter time.Duration
 
-	// names counts the lock names that live runs have used; see Driver.NewLock.
-	names atomic.Int64
 	// Every live run holds the mutex "using" while it uses the server. Most runs hold it for
 	// reading. A run whose fault hits the server holds it exclusively, because that fault would
 	// disturb every other run.
@@ -69,6 +67,10 @@ type labKey struct {
 	expiresKeys bool              // the store must remove keys that were not written for a ttl
 	ttl         scenario.Duration // the ttl of the scenario, or 0 if the server does not depend on it
 }
+
+// liveNames counts the lock names that live runs have used; see Driver.NewLock. All Labs share the count,
+// because two of them may use the same server of the user's at once, and a subject may ignore its namespace.
+var liveNames atomic.Int64
 
 // A RunSpec is what Lab.Run plays: a generator, and a description of the clients and the world that
 // the generator needs.
@@ -182,7 +184,7 @@ func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 		// The fault will also break the connections of the idle clients, so they cannot be reused.
 		defer lab.StopIdle()
 	}
-	err = st.play(ctx, s, &lab.names, func() { <-lab.starts })
+	err = st.play(ctx, s, &liveNames, func() { <-lab.starts })
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
 }
 

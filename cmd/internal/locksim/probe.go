@@ -18,7 +18,6 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
@@ -61,6 +60,7 @@ reported, but do not fail the run.
 
 With --subject given twice, the clients alternate between the two, as in a
 rolling upgrade. All probes then run twice, so that faults hit each subject.
+On a real server, the probes of the two subjects take turns.
 
 The probes that most often find bugs run first. If --budget ends before the
 default probes do, the result says how many were not tried, and is never OK.
@@ -211,45 +211,6 @@ func (f *probeFlags) lookUp(ctx context.Context) (subjects.Subject, error) {
 	return lookup.Subjects(ctx, f.scenario(), lookup.Trusted)
 }
 
-// probeAll probes with each subject as the victim, and reports the result.
-func (f *probeFlags) probeAll(ctx context.Context, c explore.Config, out *output) error {
-	first, err := f.probe(ctx, c, out)
-	if err != nil {
-		return out.finishEarly(ctx, f.subject, f.backend, err)
-	}
-	stopped := first.Probes.Interrupted || f.failFast && slices.ContainsFunc(first.Probes.Findings, finding.Finding.Fails)
-	if f.other == "" || stopped {
-		return out.finish([]report.Section{first})
-	}
-	f.subject, f.other, c.Swapped = f.other, f.subject, true
-	fmt.Fprintln(out.stderr, "probing: again, with", cli.Line(f.subject), "as the victim")
-	second, err := f.probe(ctx, c, out)
-	if err != nil { // report the first run anyway
-		second.NotRun = &report.NotRun{Subject: f.subject, Backend: f.backend, Err: err, Interrupted: cli.Interrupted(ctx, err)}
-	}
-	return out.finish([]report.Section{first, second})
-}
-
-// probe runs the probes, and updates the baseline.
-func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (report.Section, error) {
-	subject, err := f.lookUp(ctx)
-	if err != nil {
-		return report.Section{}, err
-	}
-	s := f.scenario()
-	c.Budget /= time.Duration(len(s.Subjects()))
-	summary, err := runProbes(ctx, subject, s, c, out)
-	if err != nil {
-		return report.Section{}, err
-	}
-	summary.NoteStale(c)
-	summary.Notes = append(summary.Notes, f.notes...)
-	if f.updateBaseline {
-		f.update(summary, out)
-	}
-	return report.Section{Probes: summary, NotTested: world.Unshared(subject, summary.Scenario.Settings(0))}, nil
-}
-
 // update adds the new violations to the baseline, unless the run was cut short. The IDs of such a run
 // may differ from those of a whole one.
 func (f *probeFlags) update(s *explore.Summary, out *output) {
@@ -267,13 +228,6 @@ func (f *probeFlags) update(s *explore.Summary, out *output) {
 		return
 	}
 	s.Notes = append(s.Notes, "added "+humanize.Counted(len(added), "line")+" to "+f.baseline)
-}
-
-// runProbes probes a subject, and shows its progress.
-func runProbes(ctx context.Context, subject subjects.Subject, s scenario.Scenario, c explore.Config, out *output) (*explore.Summary, error) {
-	view := newProbeView(out)
-	defer view.stop()
-	return explore.Run(ctx, subject, s, view.follow(s, c))
 }
 
 // tell prints a finding with its story while the run goes on.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/report"
 )
 
 // checkList returns an error for a flag that makes no sense with --list.
@@ -39,16 +38,16 @@ func (f *probeFlags) listProbes(cmd *cobra.Command) error {
 	defer out.close()
 	out.stdout = out.stderr
 	c.List = true
-	section, err := f.probe(cmd.Context(), c, out)
+	sections, err := f.probe(cmd.Context(), c, out)
 	if err != nil {
 		return err
 	}
-	s := section.Probes
+	s := sections[0].Probes
 	for _, name := range s.Listed {
 		fmt.Fprintln(cmd.OutOrStdout(), cli.Line(name))
 	}
 	if len(s.Probes) > 0 || s.Incomplete != "" || s.Interrupted {
-		return out.finish([]report.Section{section})
+		return out.finish(sections)
 	}
 	for _, note := range s.Notes {
 		fmt.Fprintln(out.stderr, humanize.Wrap("locksim: "+cli.Line(note), progressWidth))

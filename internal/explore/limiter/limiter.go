@@ -78,7 +78,7 @@ type Share struct {
 	serial bool
 	// latest is the value of Limiter.admitted when the share's latest probe started.
 	latest int
-	// waiting is the request that was last refused for lack of room, or nil.
+	// waiting is the request that was last refused, if other shares should make way for it.
 	waiting *Request
 	// widest is the most probes that were in progress on the host when one of the share's started.
 	widest int
@@ -98,7 +98,7 @@ func (l *Limiter) NewShare() *Share {
 // Admit returns a place for a probe that must start at once, or else ErrNoRoom or ErrExcluded. The
 // caller must give the place up with Leave or Cancel.
 //
-// After ErrNoRoom, other shares may leave the next place to s. So the caller must either ask again
+// After a refusal, other shares may leave the next place to s. So the caller must either ask again
 // soon, or call Withdraw.
 func (s *Share) Admit(r Request) (*Place, error) {
 	l := s.limiter
@@ -106,6 +106,11 @@ func (s *Share) Admit(r Request) (*Place, error) {
 	defer l.mu.Unlock()
 	s.waiting = nil
 	if s.excludes(r) {
+		// If only other shares keep the probe from having the host alone, they must make way. They might
+		// otherwise go on starting probes until their budget ends.
+		if r.Alone && s.running == 0 {
+			s.waiting = &r
+		}
 		return nil, ErrExcluded
 	}
 	if !s.window.hasRoom(s.running) {

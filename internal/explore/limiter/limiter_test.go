@@ -109,6 +109,19 @@ func TestSharesTakeTurns(t *testing.T) {
 	admit(t, b, Request{})
 }
 
+func TestSharesMakeWayForAProbeThatNeedsTheHostAlone(t *testing.T) {
+	l := idle()
+	a := l.NewShare()
+	b := l.NewShare()
+	place := admit(t, a, Request{})
+	refuse(t, b, Request{Alone: true}, ErrExcluded)
+	refuse(t, a, Request{}, ErrNoRoom)
+	place.Leave(Outcome{})
+	refuse(t, a, Request{}, ErrNoRoom)
+	admit(t, b, Request{Alone: true}).Leave(Outcome{})
+	admit(t, a, Request{})
+}
+
 func TestCancelCostsNoTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &Limiter{pace: pace{cpus: 2}, read: func() reading { return reading{} }}
