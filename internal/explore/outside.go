@@ -132,6 +132,10 @@ func (e *engine) Adopt(r *executor.Result) {
 // and that the workload has not adopted. The workload may not have got that far, for example
 // because the measurement ended in an error.
 func (e *engine) adoptRemainingSamples() {
+	// The exploration may have ended between the measurement and the start of the plan.
+	if e.Profile.Takeover > 0 {
+		e.adoptPreviews()
+	}
 	for _, s := range e.samples {
 		e.adoptUnmeasured(s)
 	}

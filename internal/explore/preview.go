@@ -83,12 +83,15 @@ func (e *engine) adoptPreviews() {
 	e.samples = filter(e.samples, func(s sample) bool { return !s.preview })
 	for _, s := range slices.Backward(previews) { // the probe that is hurried last runs first
 		accused := workload.Accuses(s.Result)
-		s.Scenario.Probe.Profile = e.Profile
-		workload.Recheck(context.Background(), s.Result, e.Profile)
+		// The end of an interrupted history is misleading, so the verdict of cutShort must stay.
+		if !s.Interrupted {
+			s.Scenario.Probe.Profile = e.Profile
+			workload.Recheck(context.Background(), s.Result, e.Profile)
+			// The history of a library has only its calls, so its verdict is now as good as any. That of an
+			// application also depends on the profile, which has decided what was recorded as work.
+			s.assumed = s.Params.HasReplicas()
+		}
 		accused = accused || workload.Accuses(s.Result)
-		// The history of a library has only its calls, so its verdict is now as good as any. That of an
-		// application also depends on the profile, which has decided what was recorded as work.
-		s.assumed = s.Params.HasReplicas()
 		e.adoptUnmeasured(s)
 		if x := e.named[s.Scenario.Probe.Name()]; accused && x != nil && x.Selected() {
 			e.enqueue(x)

@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -121,6 +123,24 @@ func TestMissingTakeoverIsShownButDoesNotCount(t *testing.T) {
 		e.adoptRemainingSamples()
 		if s := e.summarize(); len(v.found) != want || len(s.Findings) > 0 {
 			t.Errorf("%s: shown %d, findings %+v", effect, len(v.found), s.Findings)
+		}
+	}
+}
+
+// An interrupt kills the clients, so the history after it must not be checked.
+func TestInterruptedPreviewIsNotCheckedAgain(t *testing.T) {
+	for _, interrupted := range []bool{false, true} {
+		e := testEngine()
+		e.Profile.Takeover = history.Duration(time.Second)
+		r := e.resultOf(script.Probe{Script: "A.acquire"})
+		r.Params, r.History = historytest.Parse("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
+		r.Params.Kind = history.KindLibrary
+		r.Params.TTL = time.Second
+		r.Interrupted = interrupted
+		e.addPreview(report{result: r}, 0)
+		e.adoptRemainingSamples()
+		if s := e.summarize(); slices.ContainsFunc(s.Findings, finding.Finding.Fails) == interrupted {
+			t.Errorf("interrupted %t: findings %+v", interrupted, s.Findings)
 		}
 	}
 }
