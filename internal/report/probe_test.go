@@ -486,7 +486,7 @@ func TestToldFindingIsListedWithoutItsStory(t *testing.T) {
 	f := &s.Findings[0]
 	f.Unconfirmed = true
 	told := render(t, func(b *bytes.Buffer) error { return Tell(b, TerminalOptions{}, *f) })
-	text := terminalText(t, TerminalOptions{Told: []string{f.ID}}, Section{Probes: s})
+	text := terminalText(t, TerminalOptions{Told: []finding.Finding{{Run: f.Run, Symptom: f.Symptom}}}, Section{Probes: s})
 	if !bytes.Contains(told, []byte("DEL lock")) || strings.Contains(text, "DEL lock") {
 		t.Errorf("want the story once:\n%s%s", told, text)
 	}

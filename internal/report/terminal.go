@@ -24,8 +24,8 @@ type TerminalOptions struct {
 	Verbose bool
 	// FindingsOnly leaves out the verdict and the tables.
 	FindingsOnly bool
-	// Told lists the IDs of the findings that [Tell] has written. They are listed without their stories.
-	Told []string
+	// Told lists the findings that [Tell] has written. They are listed without their stories.
+	Told []finding.Finding
 }
 
 const (
@@ -96,7 +96,7 @@ func (t *terminal) section(s Section) {
 	}
 	for i := range v.Findings {
 		e := &v.Findings[i]
-		t.finding(e, t.Verbose || v.features(e) && !slices.Contains(t.Told, e.ID))
+		t.finding(e, t.Verbose || v.features(e) && !t.told(e.Finding))
 	}
 	if len(v.Findings) == 0 && v.probing != nil && v.Sample != nil {
 		t.story(finding.Finding{Run: v.Sample})
@@ -108,6 +108,14 @@ func (t *terminal) section(s Section) {
 	t.unwrapped("report: ", s.Folder.path(ReportFile))
 	t.unwrapped("repeat: ", v.Repeat)
 	t.blank()
+}
+
+// The method "told" reports whether the story of f has been written. It may have been written before f
+// had an ID.
+func (t *terminal) told(f finding.Finding) bool {
+	return slices.ContainsFunc(t.Told, func(told finding.Finding) bool {
+		return told.ID != "" && told.ID == f.ID || told.Run == f.Run && told.Symptom.Kind == f.Symptom.Kind
+	})
 }
 
 // features reports whether a summary tells the story of a finding: one of the sample, or else of the first few

@@ -20,6 +20,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/resultfile"
 )
@@ -56,9 +57,9 @@ type output struct {
 	stderr io.Writer
 	sinks  []*sink
 	files  resultfile.Set
-	errs   []string // write errors; a command may add its own before finish
-	repeat string   // see report.Section.Repeat
-	told   []string // see report.TerminalOptions.Told
+	errs   []string          // write errors; a command may add its own before finish
+	repeat string            // see report.Section.Repeat
+	told   []finding.Finding // see report.TerminalOptions.Told
 }
 
 // sink is the destination of one machine-readable result.

@@ -238,7 +238,7 @@ func (o *output) tell(bar *progressBar, f finding.Finding) {
 	}
 	options.Verbose, options.Told = o.flags.verbose, o.told
 	o.addError(report.Tell(w, options, f))
-	o.told = append(o.told, f.ID)
+	o.told = append(o.told, f)
 }
 
 // probeFolderName returns the default name of the folder for all probes of a lock. It omits the directories
