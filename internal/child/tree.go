@@ -18,6 +18,22 @@ func Tree(roots ...int) []int {
 	return walk(roots, scanChildren())
 }
 
+// OwnTree is like Tree for this process, but takes much less time if the descendants have many threads. It may miss
+// a process that another thread than the first one of a descendant has started.
+func OwnTree() []int {
+	self := os.Getpid()
+	if !hasChildLists() {
+		return Tree(self)
+	}
+	return walk([]int{self}, func(pid int) []int {
+		if pid == self {
+			return listedChildren(pid)
+		}
+		list, _ := os.ReadFile(procFile(pid, "task/"+strconv.Itoa(pid)+"/children")) // empty if it has ended
+		return numbers(strings.Fields(string(list)))
+	})
+}
+
 // walk returns roots and their descendants, each once.
 func walk(roots []int, children func(pid int) []int) (tree []int) {
 	queue := slices.Clone(roots)

@@ -21,8 +21,8 @@ import (
 type reading struct {
 	// cpu is the CPU time that our processes have used so far, including those that have ended.
 	cpu time.Duration
-	// threads counts their threads.
-	threads int
+	// work counts the processes and threads that were read.
+	work int
 	// runnable counts the threads of the descendants that are running or waiting for a CPU. Those of this
 	// process do not count. On a busy host its timers keep a few of them waiting, however few probes run.
 	runnable int
@@ -36,18 +36,20 @@ type host struct {
 	root fs.FS
 	// processes returns the IDs of our processes. That of this process comes first.
 	processes func() []int
+	// used has the CPU time of each process at the last reading.
+	used map[int]time.Duration
 }
 
-func thisHost() host {
-	return host{root: os.DirFS("/"), processes: func() []int { return child.Tree(os.Getpid()) }}
+func thisHost() *host {
+	return &host{root: os.DirFS("/"), processes: child.OwnTree}
 }
 
 // visible reports whether the host can be read.
-func (h host) visible() bool { return len(h.stat("proc/self")) > 0 }
+func (h *host) visible() bool { return len(h.stat("proc/self")) > 0 }
 
 // cpus returns how many CPUs our processes can use. GOMAXPROCS follows the quota of a container too, but
 // is a whole number, and at least 2.
-func (h host) cpus() float64 {
+func (h *host) cpus() float64 {
 	cpus := float64(runtime.GOMAXPROCS(0))
 	for _, dir := range h.cgroups("cpu") {
 		version1 := h.text(dir+"/cpu.cfs_quota_us") + " " + h.text(dir+"/cpu.cfs_period_us")
@@ -70,9 +72,14 @@ const (
 // tick is the unit of the times in a file named stat. It is USER_HZ, and does not depend on the kernel's HZ.
 const tick = 10 * time.Millisecond
 
+// maxThreads is how many threads of a process are read. Reading hundreds of threads several times a second
+// would take a large share of a CPU.
+const maxThreads = 32
+
 // read takes a reading.
-func (h host) read() reading {
+func (h *host) read() reading {
 	r := reading{available: h.available()}
+	used := map[int]time.Duration{}
 	for i, pid := range h.processes() {
 		dir := "proc/" + strconv.Itoa(pid)
 		stat := h.stat(dir)
@@ -80,11 +87,16 @@ func (h host) read() reading {
 			continue
 		}
 		for _, ticks := range stat[timeField : timeField+4] {
-			r.cpu += time.Duration(number(ticks)) * tick
+			used[pid] += time.Duration(number(ticks)) * tick
 		}
-		r.threads += int(number(stat[threadsField]))
-		if i > 0 {
-			r.runnable += h.runnable(dir)
+		r.cpu += used[pid]
+		r.work++
+		switch {
+		case i == 0: // this process
+		case stat[threadsField] != "1" && used[pid] != h.used[pid]:
+			h.readThreads(dir, &r)
+		case stat[stateField] == "R": // the first thread stands for a process that has hardly run
+			r.runnable++
 		}
 		// Count the resident pages without the shared ones, which would count once for each process.
 		pages := strings.Fields(h.text(dir + "/statm"))
@@ -92,24 +104,25 @@ func (h host) read() reading {
 			r.memory += (number(pages[1]) - number(pages[2])) * float64(os.Getpagesize())
 		}
 	}
+	h.used = used
 	return r
 }
 
-// runnable counts the threads of the process in dir that are running or waiting for a CPU.
-func (h host) runnable(dir string) (n int) {
+// readThreads adds the threads of the process in dir to r.
+func (h *host) readThreads(dir string, r *reading) {
 	threads, _ := fs.ReadDir(h.root, dir+"/task")
-	for _, thread := range threads {
+	for _, thread := range threads[:min(len(threads), maxThreads)] {
 		stat := h.stat(dir + "/task/" + thread.Name())
+		r.work++
 		if len(stat) > 0 && stat[stateField] == "R" {
-			n++
+			r.runnable++
 		}
 	}
-	return n
 }
 
 // available returns how many more bytes of memory our processes can get, from the host and within the
 // limits of their cgroups.
-func (h host) available() float64 {
+func (h *host) available() float64 {
 	available := math.Inf(1)
 	kB, ok := lookUp(h.text("proc/meminfo"), "MemAvailable:")
 	if ok {
@@ -135,7 +148,7 @@ func (h host) available() float64 {
 // cgroups returns the directories of the cgroups whose limits for a controller apply to this process:
 // its own cgroup, and the ancestors of that. In a container, only the topmost directory may exist, and is
 // then that of the container's cgroup.
-func (h host) cgroups(controller string) (dirs []string) {
+func (h *host) cgroups(controller string) (dirs []string) {
 	for line := range strings.Lines(h.text("proc/self/cgroup")) {
 		// A line is ID:CONTROLLERS:PATH. Version 2 has one line for all controllers, which names none.
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -158,7 +171,7 @@ func (h host) cgroups(controller string) (dirs []string) {
 
 // stat returns the fields that follow the command's name in the file stat of a process or a thread. It
 // returns nil if the file cannot be read.
-func (h host) stat(dir string) []string {
+func (h *host) stat(dir string) []string {
 	text := h.text(dir + "/stat")
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) <= threadsField {
@@ -168,7 +181,7 @@ func (h host) stat(dir string) []string {
 }
 
 // text returns the contents of a file, or "" if it cannot be read.
-func (h host) text(name string) string {
+func (h *host) text(name string) string {
 	data, _ := fs.ReadFile(h.root, name)
 	return string(data)
 }

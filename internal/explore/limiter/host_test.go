@@ -13,12 +13,12 @@ import (
 // files is the contents of a host's files, by their names.
 type files map[string]string
 
-func (f files) host(pids ...int) host {
+func (f files) host(pids ...int) *host {
 	root := fstest.MapFS{}
 	for name, text := range f {
 		root[name] = &fstest.MapFile{Data: []byte(text + "\n")}
 	}
-	return host{root: root, processes: func() []int { return pids }}
+	return &host{root: root, processes: func() []int { return pids }}
 }
 
 // statLine returns a file stat in which each of the four CPU times is the given number of ticks.
@@ -39,9 +39,12 @@ func TestReadAddsUpOurProcesses(t *testing.T) {
 		"proc/9/stat":         statLine("R", 1000, 1), // is not ours
 		"proc/9/task/9/stat":  statLine("R", 1000, 1),
 	}.host(7, 8, 10)
-	want := reading{cpu: 600 * time.Millisecond, threads: 4, runnable: 1, memory: float64(25 * os.Getpagesize()), available: math.Inf(1)}
+	want := reading{cpu: 600 * time.Millisecond, work: 4, runnable: 1, memory: float64(25 * os.Getpagesize()), available: math.Inf(1)}
 	if got := h.read(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if got := h.read(); got.work != 2 {
+		t.Errorf("the threads of a process that has not run were read again: %+v", got)
 	}
 	if h.visible() {
 		t.Error("the host is visible without /proc/self")
@@ -96,7 +99,7 @@ func TestThisHost(t *testing.T) {
 	}
 	h := thisHost()
 	r := h.read()
-	if !h.visible() || r.threads == 0 || r.memory <= 0 || math.IsInf(r.available, 1) {
+	if !h.visible() || r.work == 0 || r.memory <= 0 || math.IsInf(r.available, 1) {
 		t.Errorf("visible: %t; %+v", h.visible(), r)
 	}
 }

@@ -64,15 +64,15 @@ const (
 	minInterval = 100 * time.Millisecond
 	// idleInterval is the time between readings while no probe depends on them.
 	idleInterval = time.Second
-	// intervalPerThread lengthens those times for each of our threads. It is about twenty times what it takes
-	// to read a thread, so that the readings use little CPU time themselves.
-	intervalPerThread = 500 * time.Microsecond
+	// intervalPerWork lengthens those times for each process or thread that was read. It is about twenty
+	// times what it takes to read one, so that the readings use little CPU time themselves.
+	intervalPerWork = time.Millisecond
 )
 
 // needsReading reports whether the caller should read the host, and call update. The interval is
 // minInterval or idleInterval.
 func (p *pace) needsReading(now time.Time, interval time.Duration) bool {
-	return !p.blind && now.Sub(p.read) >= interval+time.Duration(p.last.threads)*intervalPerThread
+	return !p.blind && now.Sub(p.read) >= interval+time.Duration(p.last.work)*intervalPerWork
 }
 
 // update takes the reading r, at a time when the given number of probes are in progress.
