@@ -52,6 +52,13 @@ func TestTree(t *testing.T) {
 	}
 }
 
+func TestOwnTree(t *testing.T) {
+	_, grandchild := startFamily(t, `read -r _; sh -c 'sleep 600 & echo $!; wait'; exit`)
+	if tree := OwnTree(); tree[0] != os.Getpid() || !slices.Contains(tree, grandchild) {
+		t.Errorf("got %v, want this process first, and %d", tree, grandchild)
+	}
+}
+
 func TestMembers(t *testing.T) {
 	for name, script := range map[string]string{
 		"only the limit":    detaches,
