@@ -106,9 +106,9 @@ func (s *Share) Admit(r Request) (*Place, error) {
 	defer l.mu.Unlock()
 	s.waiting = nil
 	if s.excludes(r) {
-		// If only other shares keep the probe from having the host alone, they must make way. They might
+		// If only other shares keep the probe from having a quiet host, they must make way. They might
 		// otherwise go on starting probes until their budget ends.
-		if r.Alone && s.running == 0 {
+		if (r.Alone || r.Retries > 0) && s.running == 0 {
 			s.waiting = &r
 		}
 		return nil, ErrExcluded

@@ -122,6 +122,19 @@ func TestSharesMakeWayForAProbeThatNeedsTheHostAlone(t *testing.T) {
 	admit(t, a, Request{})
 }
 
+func TestSharesMakeWayForARetry(t *testing.T) {
+	l := idle()
+	a := l.NewShare()
+	b := l.NewShare()
+	retry := Request{Retries: 4} // needs an empty host
+	place := admit(t, a, Request{})
+	refuse(t, b, retry, ErrExcluded)
+	refuse(t, a, Request{}, ErrNoRoom)
+	place.Leave(Outcome{})
+	admit(t, b, retry)
+	admit(t, a, Request{})
+}
+
 func TestCancelCostsNoTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &Limiter{pace: pace{cpus: 2}, read: func() reading { return reading{} }}
