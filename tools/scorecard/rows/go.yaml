@@ -81,7 +81,7 @@
     backend: etcd
   version: {number: v3.7.5}
   subject: lib:etcd-mutex
-  ttl: 2s # the server's minimum
+  ttl: 2s # the minimum of a server with the default settings
   usage: >-
     A `Mutex` for each acquire, on a `Session` that the client keeps until it expires. A holder stops when its session
     ends; etcd warns that "the lease mechanism itself doesn't guarantee mutual exclusion".

@@ -105,7 +105,7 @@
       - yargs-parser@21.1.1
     backend: etcd
   version: {number: 1.1.2}
-  ttl: 2s # the server's minimum
+  ttl: 2s # the minimum of a server with the default settings
   usage: >-
     An `Election` for each lock, with one campaign for each acquire. A try resigns when it sees another leader. The
     leader stops when its campaign reports an error. Failover takes about 2s with one lock. With many, canceled watches
