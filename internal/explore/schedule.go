@@ -159,7 +159,9 @@ const maxFailedStarts = 20
 // record adds the results of a job to its entry x, and queues a retry if one is needed. Most errors
 // only make the run unknown. record returns an error only if that must end the whole run.
 func (e *engine) record(x *entry, r *executor.Result, err error) error {
-	e.spans = append(e.spans, span{x.job.started, time.Now()})
+	if x.job != nil {
+		e.spans = append(e.spans, span{x.job.started, time.Now()})
+	}
 	x.job = nil
 	unsupported := errors.Is(err, errors.ErrUnsupported) && x.probe.HasFault()
 	switch {
