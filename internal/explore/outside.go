@@ -27,9 +27,14 @@ func (e *engine) Begin(a workload.Assignment) (await func(context.Context) (*exe
 	s.Probe = new(a.Probe)
 	began := e.ended
 	var played *report
+	awaited := false
 	finish := func(r report) {
-		e.addSample(r, began)
 		played = &r
+		if awaited {
+			e.addSample(r, began)
+		} else {
+			e.addPreview(r, began)
+		}
 	}
 	j := e.newJobOf(s, a, func(r *executor.Result, err error) error {
 		finish(report{result: r, err: err})
@@ -39,6 +44,10 @@ func (e *engine) Begin(a workload.Assignment) (await func(context.Context) (*exe
 	j.order = []int{-1} // ahead of every part of the queue
 	e.queue.push(j)
 	return func(ctx context.Context) (*executor.Result, error) {
+		awaited = true
+		if played != nil {
+			e.trustPreview(played.result)
+		}
 		// Wait for this run even after the error of another job, because the caller needs its result.
 		var other error
 		for played == nil {
@@ -88,7 +97,7 @@ type sample struct {
 	// err is the error in which the run ended, or nil. It is also nil for a run that was only
 	// interrupted, because cutShort has left that run a verdict that counts.
 	err error
-	// preview is set if the run was queued by Preview.
+	// preview is set if the run was queued by Preview, or by Begin and has not been awaited.
 	preview bool
 }
 
@@ -133,7 +142,7 @@ func (e *engine) Adopt(r *executor.Result) {
 // because the measurement ended in an error.
 func (e *engine) adoptRemainingSamples() {
 	// The exploration may have ended between the measurement and the start of the plan.
-	if e.Profile.Takeover > 0 {
+	if e.Measured {
 		e.adoptPreviews()
 	}
 	for _, s := range e.samples {

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -75,6 +76,16 @@ func (e *engine) addPreview(r report, began int) {
 	}
 }
 
+// trustPreview turns the preview r into an ordinary sample.
+func (e *engine) trustPreview(r *executor.Result) {
+	for i := range e.samples {
+		if s := &e.samples[i]; s.Result == r {
+			s.preview = false
+			s.assumed = false
+		}
+	}
+}
+
 // adoptPreviews checks the previews again with the measured profile. The probe of each preview that
 // accuses the subject then runs before any other, with that profile. The preview itself is adopted
 // if it has a symptom that the wrong waits cannot have caused, because a race need not recur.
@@ -83,8 +94,9 @@ func (e *engine) adoptPreviews() {
 	e.samples = filter(e.samples, func(s sample) bool { return !s.preview })
 	for _, s := range slices.Backward(previews) { // the probe that is hurried last runs first
 		accused := workload.Accuses(s.Result)
-		// The end of an interrupted history is misleading, so the verdict of cutShort must stay.
-		if !s.Interrupted {
+		if s.Interrupted {
+			dropExcused(s.Result, e.Profile)
+		} else {
 			s.Scenario.Probe.Profile = e.Profile
 			workload.Recheck(context.Background(), s.Result, e.Profile)
 			// The history of a library has only its calls, so its verdict is now as good as any. That of an
@@ -98,6 +110,19 @@ func (e *engine) adoptPreviews() {
 			e.queue.hurry(x.job)
 		}
 	}
+}
+
+// dropExcused removes the symptoms of the interrupted run r that are milder with the profile m, or absent.
+// It adds none, because the end of an interrupted history is misleading; see cutShort.
+func dropExcused(r *executor.Result, m history.Profile) {
+	whole := *r
+	whole.Outcome = new(*r.Outcome)
+	workload.Recheck(context.Background(), &whole, m)
+	r.Verdict.Symptoms = filter(r.Verdict.Symptoms, func(s verdict.Symptom) bool {
+		return slices.ContainsFunc(whole.Verdict.Symptoms, func(o verdict.Symptom) bool {
+			return o.Kind == s.Kind && o.Grade == verdict.GradeViolation
+		})
+	})
 }
 
 // entryOfSample returns the entry of the probe of s, and plans that probe if necessary. A probe that

@@ -44,6 +44,27 @@ func TestPreviewNeitherPassesNorFailsAProbe(t *testing.T) {
 	}
 }
 
+// A workload does not await a run if it finds that the run's profile was wrong.
+func TestRunThatIsNotAwaitedIsAPreview(t *testing.T) {
+	for awaits, want := range map[bool]verdict.Status{false: verdict.Unknown, true: verdict.Violation} {
+		q := fakeQueue{runs: map[int][]string{0: {runsTwice, runsOnce}}}.previewing(nil).awaitingPreview()
+		measure := q.measure
+		q.measure = func(ctx context.Context, e *workload.Exploration) error {
+			early := queueProbes()[0]
+			await := e.Begin(workload.Assignment{Probe: early})
+			err := errors.Join(measure(ctx, e), measure(ctx, e))
+			if awaits {
+				_, played := await(ctx)
+				return errors.Join(err, played)
+			}
+			return err
+		}
+		if got, why := q.explore(t.Context(), t, "nats", explore.Config{}).Verdict(); got != want {
+			t.Errorf("awaited %t: got %s (%s), want %s", awaits, got, why, want)
+		}
+	}
+}
+
 // awaitingPreview returns q with a measurement that lasts until a preview has been played.
 func (q fakeQueue) awaitingPreview() fakeQueue {
 	var played atomic.Int32

@@ -8,9 +8,11 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/historytest"
+	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -132,15 +134,51 @@ func TestInterruptedPreviewIsNotCheckedAgain(t *testing.T) {
 	for _, interrupted := range []bool{false, true} {
 		e := testEngine()
 		e.Profile.Takeover = history.Duration(time.Second)
-		r := e.resultOf(script.Probe{Script: "A.acquire"})
-		r.Params, r.History = historytest.Parse("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
-		r.Params.Kind = history.KindLibrary
-		r.Params.TTL = time.Second
+		e.Measured = true
+		r := e.libraryPreview("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
 		r.Interrupted = interrupted
-		e.addPreview(report{result: r}, 0)
 		e.adoptRemainingSamples()
 		if s := e.summarize(); slices.ContainsFunc(s.Findings, finding.Finding.Fails) == interrupted {
 			t.Errorf("interrupted %t: findings %+v", interrupted, s.Findings)
+		}
+	}
+}
+
+// libraryPreview adds a preview with the given history to e, and returns it.
+func (e *engine) libraryPreview(events string) *executor.Result {
+	r := e.resultOf(script.Probe{Script: "A.acquire"})
+	r.Params, r.History = historytest.Parse(events)
+	r.Params.Kind = history.KindLibrary
+	r.Params.TTL = time.Second
+	e.addPreview(report{result: r}, 0)
+	return r
+}
+
+// The budget may end when the takeover has been measured, but not yet what else may excuse two holders.
+func TestIncompleteProfileConfirmsNoPreview(t *testing.T) {
+	e := testEngine()
+	e.Profile.Takeover = history.Duration(time.Second)
+	r := e.libraryPreview("acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8")
+	workload.Recheck(t.Context(), r, e.Profile)
+	e.adoptRemainingSamples()
+	if s := e.summarize(); len(s.Findings) == 0 || slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
+		t.Errorf("findings %+v", s.Findings)
+	}
+}
+
+// The end of the plan interrupts a preview whose assumed waits were too long.
+func TestProfileExcusesAnInterruptedPreview(t *testing.T) {
+	for events, want := range map[string]int{
+		"acquire c0 1-2; acquire c1 3-4; release c0 5-6; release c1 7-8": 1,
+		"acquire c0 1-2; release c0 3-4; acquire c1 5-6; release c1 7-8": 0,
+	} {
+		e := testEngine()
+		r := e.libraryPreview(events)
+		r.Interrupted = true
+		r.Verdict.Symptoms = []verdict.Symptom{{Kind: verdict.TwoHolders, Grade: verdict.GradeViolation}}
+		e.adoptPreviews()
+		if s := e.summarize(); len(s.Findings) != want {
+			t.Errorf("%s: findings %+v", events, s.Findings)
 		}
 	}
 }

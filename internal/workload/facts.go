@@ -38,6 +38,8 @@ type Facts struct {
 	Seen []string
 	// Notes are remarks for the user.
 	Notes []string
+	// Measured is set once Profile is complete.
+	Measured bool
 	// MoreProbes is set while the workload is going to plan further probes from the results of the
 	// planned ones. The user is then told that the present plan is not the whole exploration.
 	MoreProbes bool

@@ -29,8 +29,6 @@ type planner struct {
 	samples []*executor.Result
 	// previewed is set once the previews have been queued. That happens at most once.
 	previewed bool
-	// measured is set once the profile is complete.
-	measured bool
 	// idleOps has the operations, or types of request, that a client sends while it neither holds nor
 	// wants a lock. An example is the heartbeat of a session.
 	idleOps map[string]bool
@@ -92,12 +90,14 @@ func (e *planner) explore(ctx context.Context) error {
 	if sharingFailed || broken && e.previewed {
 		if e.Placement == executor.Shared {
 			e.Note(cannotShare + err.Error())
+		} else {
+			e.Note("a client failed during the measurement, which was therefore repeated: " + err.Error())
 		}
 		e.startOver()
 		acquire, err = e.planFirstProbes(ctx)
 	}
 	if err != nil {
-		if e.measured {
+		if e.Measured {
 			e.adoptSamples(ctx, nil) // their violations count in spite of the error
 		}
 		return err
@@ -151,6 +151,7 @@ func (e *planner) explore(ctx context.Context) error {
 func (e *planner) startOver() {
 	accusing := e.Reset()
 	e.Placement = executor.Reused
+	e.Measured = false
 	*e = *newPlanner(e.Exploration)
 	e.previewed = true // a preview may have caused the failure
 	e.samples = accusing

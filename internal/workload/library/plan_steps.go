@@ -87,7 +87,7 @@ func (e *planner) planFirstProbes(ctx context.Context) (acquire []request, err e
 	if err := e.measure(ctx); err != nil {
 		return nil, err
 	}
-	e.measured = true
+	e.Measured = true
 	sites := e.neededSites(e.planScripts())
 	e.Measuring("the requests of each call")
 	runs, err := e.sampleWithoutStalls(ctx, sites)

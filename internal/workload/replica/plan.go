@@ -127,6 +127,7 @@ func (e *Planner) MeasureApplication(ctx context.Context, measureCrash CrashFunc
 		return err
 	}
 	e.Profile = e.Calm.Scenario.Probe.Profile
+	e.Measured = true
 	e.Server = e.Calm.Server
 	return nil
 }
