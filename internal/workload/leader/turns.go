@@ -27,12 +27,13 @@ var ErrTakesTurns = errors.New("the replicas take turns without overlapping, so 
 // from one replica to another at least twice, and never while the previous replica was still
 // working.
 func takesTurns(h history.Events, requests []wire.Request) bool {
-	// Ignore everything from the first fault or exit on, because the leader may then rightly
-	// change.
+	// Ignore the turns from the first fault or exit on, because the leader may then rightly change.
+	// The later units still show whether a replica was in the middle of its work.
+	allUnits := unitsOfWork(h)
 	if i := slices.IndexFunc(h, func(e history.Event) bool { return e.Op == history.OpFault || e.Op == history.OpExit }); i >= 0 {
 		h = h[:i]
 	}
-	units := slices.DeleteFunc(slices.Clone(h), func(e history.Event) bool { return e.Op != history.OpWork })
+	units := unitsOfWork(h)
 	// In this function, a turn is a series of consecutive units of work by the same replica.
 	var turns []int // the indexes of the units at which the work passes to another replica
 	var gaps int64  // the sum of the times between consecutive units of the same turn
@@ -72,10 +73,15 @@ func takesTurns(h history.Events, requests []wire.Request) bool {
 		// usually works once a second, and c1 works between two units of c0. If those two units are two
 		// seconds apart, c0 has left one unit to c1. If they are one second apart as usual, c0 never
 		// stopped, and so both were working.
-		next := slices.IndexFunc(units[i:], func(e history.Event) bool { return e.Client == former.Client })
-		return next >= 0 && units[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
+		next := slices.IndexFunc(allUnits[i:], func(e history.Event) bool { return e.Client == former.Client })
+		return next >= 0 && allUnits[i+next].At-former.At < int64(timing.SkipOverMean(time.Duration(usualGap)))
 	}
 	return !slices.ContainsFunc(turns, intrudes)
+}
+
+// unitsOfWork returns the events of h that are units of work.
+func unitsOfWork(h history.Events) history.Events {
+	return slices.DeleteFunc(slices.Clone(h), func(e history.Event) bool { return e.Op != history.OpWork })
 }
 
 // fillsIn reports whether another replica worked only in short gaps in the victim's work, doing the

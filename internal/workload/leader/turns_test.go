@@ -12,17 +12,18 @@ import (
 // At - the replica that worked last deletes the lock, and at ? the second one is refused.
 func TestTakesTurns(t *testing.T) {
 	for work, want := range map[string]bool{
-		"a.a.a.a.a.a":       false,
-		"a.a.a.b.b.b":       false,
-		"a.a.a.b.a.b.b.a":   true,
-		"a.a.ababab":        false,
-		"abababab":          false,
-		"a.a.aba.b.b.b.a.a": false,
-		"a.a.a!b.a.b.b.a":   false,
-		"aA..aAbBaAbB":      true,
-		"a...Aa.b.AaB":      false,
-		"a-..a-b-a-b-":      true,
-		"aA..aA?bBaA":       false,
+		"a.a.a.a.a.a":          false,
+		"a.a.a.b.b.b":          false,
+		"a.a.a.b.a.b.b.a":      true,
+		"a.a.ababab":           false,
+		"abababab":             false,
+		"a.a.aba.b.b.b.a.a":    false,
+		"a.a.a!b.a.b.b.a":      false,
+		"aA..aAbBaAbB":         true,
+		"a...Aa.b.AaB":         false,
+		"a-..a-b-a-b-":         true,
+		"aA..aA?bBaA":          false,
+		"abc.............c!ab": false, // three jobs start together, and the last one ends first
 	} {
 		var h history.Events
 		var requests []wire.Request
