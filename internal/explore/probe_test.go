@@ -504,7 +504,7 @@ func TestViolationWhileMeasuringIsAFinding(t *testing.T) {
 	for _, c := range []struct {
 		toy  toy
 		only string
-	}{{toy{releaseNothing: true}, "once"}, {toy{shortLease: true}, "A.try"}, {toy{shortLease: true}, "misspelled"}} {
+	}{{toy{releaseNothing: true}, "once"}, {toy{shortLease: true}, "A.try"}, {toy{shortLease: true}, "downgrade/1/crash"}} {
 		wantVerdict(t, run(t, c.toy.subject(), watchable, only(c.only)), verdict.Violation)
 	}
 }
