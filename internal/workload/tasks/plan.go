@@ -67,8 +67,11 @@ func crashProbe(m history.Profile) script.Probe {
 	}
 }
 
-// hitsTask reports whether the crash in r came during a task.
-func hitsTask(r *executor.Result) bool { return r.Outcome.Status != executor.ProbeNotReached }
+// hitsTask reports whether the crash in r came during a task. A run may also end before its crash, if
+// the replicas start too slowly.
+func hitsTask(r *executor.Result) bool {
+	return len(r.Firings) > 0 && r.Outcome.Status != executor.ProbeNotReached
+}
 
 // storeTakeover stores in m what a run of crashProbe has shown; see MeasureCrash.
 func storeTakeover(m *history.Profile, crash *executor.Result, ttl history.Duration) {

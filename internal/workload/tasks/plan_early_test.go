@@ -176,3 +176,10 @@ func TestOnlyPreviewOfDeathGivesUpOnTaskEarly(t *testing.T) {
 		}
 	}
 }
+
+// Such a run would otherwise be taken to show that an interrupted task never begins again.
+func TestRunThatEndsBeforeItsCrashHitsNoTask(t *testing.T) {
+	if hitsTask(&executor.Result{Outcome: &executor.Outcome{Status: executor.ProbeUnknown}}) {
+		t.Error("a run without a crash measures the takeover")
+	}
+}
