@@ -166,18 +166,30 @@ func (c *toyClient) ping() {
 	}
 }
 
-// keepSession sends heartbeats, which have the same operations as a renewal. If one times out, the session ends
-// half a lease later, and with it the lease that the client holds then.
+// keepSession sends heartbeats, which have the same operations as a renewal. If one times out, it is repeated
+// once, provided that the session is still alive. Unless that succeeds, the session ends half a lease after the
+// timeout, and with it the lease that the client holds then.
 func (c *toyClient) keepSession() {
-	rt, ctx := c.env.Runtime, context.Background()
-	for key := fmt.Sprint("session-", rt.Uint64()); rt.Sleep(ctx, c.env.Settings.RenewEvery) == nil; {
-		sent := rt.Now()
-		err := c.call(ctx, func(ctx context.Context) error {
+	rt, ctx, settings := c.env.Runtime, context.Background(), c.env.Settings
+	key := fmt.Sprint("session-", rt.Uint64())
+	beat := func() error {
+		return c.call(ctx, func(ctx context.Context) error {
 			r, _ := c.env.Store.Get(ctx, key)
 			_, err := c.env.Store.CompareAndSwap(ctx, key, r.Revision, []byte("alive"))
 			return err
 		})
-		if err == nil || rt.Now()-sent < c.env.Settings.TTL/2 || rt.Sleep(ctx, c.env.Settings.TTL/2) != nil || c.latest.Load() == nil {
+	}
+	for rt.Sleep(ctx, settings.RenewEvery) == nil {
+		sent := rt.Now()
+		if beat() == nil || rt.Now()-sent < settings.TTL/2 {
+			continue
+		}
+		ends := rt.Now() + settings.TTL/2
+		alive := rt.Now()-sent < settings.TTL-settings.RenewEvery
+		if alive && beat() == nil {
+			continue
+		}
+		if rt.Sleep(ctx, max(0, ends-rt.Now())) != nil || c.latest.Load() == nil {
 			continue
 		}
 		l := c.latest.Load()
