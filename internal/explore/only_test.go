@@ -26,7 +26,7 @@ func TestCheckOnly(t *testing.T) {
 		A.try/3/pause release/0/delay-request hold/0/partition/A2.try+A.reenter acquire/1/lose-reply/then/0/partition/tries`,
 		map[string]string{
 			"relaese": "release", "release/2/delay-reqest": "release/2/delay-request", "hold/0/partition/lnog": "hold/0/partition/long",
-			"A.acquire+B.wiat": "A.acquire+B.wait", "A.aquire+B.wait": "", "A.release": "", "release/1/duplicate-request": "",
+			"A.acquire+B.wiat": "A.acquire+B.wait", "A.acqire+B.wait": "", "A.release": "", "release/1/duplicate-request": "",
 			"release/1/crash/A.tyr": "", "acquire/1/lose-reply/then/1/crsh": "then/1/crash", "leader/0/partition": "", "in-turn": "",
 		},
 	}, {
