@@ -33,8 +33,8 @@ const findsOrphan = replica.Arrow + "orphan"
 const alwaysEmpty = replica.Arrow + "nothing"
 
 // measureRequeue returns the value of history.TaskProfile.Requeue, given a run in which a replica
-// crashed during a task. The step consists of the requests that concern the orphan before it begins
-// again, except for those of its new claim.
+// crashed during a task. The step consists of the requests that concern the orphan before its new
+// claim. A worker that prefetches may send more of them before the task begins, such as heartbeats.
 func measureRequeue(crash *executor.Result) string {
 	_, wait := Redelivery(crash)
 	if wait == 0 {
@@ -51,12 +51,16 @@ func measureRequeue(crash *executor.Result) string {
 	var filter orphanFilter
 	var step []string
 	found := map[string]bool{} // the kinds of which some request has found something
+	claimed := -1              // the length of the step at the last claim that has returned the orphan
 	for _, q := range crash.Requests {
 		kind := kinds.of(q)
 		inRequest, inReply := filter.mentions(q, name)
 		between := f.At < q.Sent && q.Answered > 0 && q.Answered < f.At+wait
 		claims := slices.Contains(claim, kind) && (!inRequest || !slices.Contains(ack, kind))
 		listed := slices.ContainsFunc(step, func(other string) bool { return bareKind(other) == kind })
+		if between && claims && inReply {
+			claimed = len(step)
+		}
 		if !between || kind == "" || claims || !inRequest && !inReply {
 			continue
 		}
@@ -68,6 +72,9 @@ func measureRequeue(crash *executor.Result) string {
 		default:
 			step = append(step, kind+findsOrphan)
 		}
+	}
+	if claimed >= 0 {
+		step = step[:claimed]
 	}
 	for i, kind := range step {
 		if !found[bareKind(kind)] {

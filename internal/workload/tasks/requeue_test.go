@@ -79,7 +79,8 @@ func TestRequeueIsMeasuredAndRaced(t *testing.T) {
 			"GET: lease a -> nothing\nEXEC: , after RPUSH: ready a",
 			"requeue/1/delay-request/brief requeue/2/delay-request/brief",
 		},
-		"only a claim": {"RPOP ready -> a", "", ""},
+		"only a claim":                {"RPOP ready -> a", "", ""},
+		"a heartbeat after the claim": {"RPOP ready -> a; EVAL beat a -> nil", "", ""},
 	} {
 		r := crashWith(c.requests)
 		step := measureRequeue(r)
