@@ -20,6 +20,8 @@ type Lease struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
+	cleanups *group // of the call that was granted the lease; they remove its ticket
+
 	mu       sync.Mutex // never held over a Store or Runtime call
 	content  content    // as it is to be stored
 	edited   bool       // SetData or SetAttributes was called
@@ -37,7 +39,7 @@ type readerOf struct {
 
 // startLease returns the lease of a successful call, and starts its background tasks.
 func (a *call) startLease(h *hold, g grant) (*Lease, error) {
-	l := &Lease{s: a.session, h: h, o: a.o, token: g.token, content: g.content}
+	l := &Lease{s: a.session, h: h, o: a.o, token: g.token, content: g.content, cleanups: &a.cleanups}
 	parent := a.caller
 	if !a.o.scoped {
 		parent = context.WithoutCancel(parent)

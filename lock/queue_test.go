@@ -661,3 +661,19 @@ func TestReaderListsQueuedReadersWithIt(t *testing.T) {
 		}
 	})
 }
+
+// A ticket that outlived the release would make the free lock refuse a try.
+func TestReleaseWaitsForRemovalOfTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memory.New()
+		a, b := newFairClient(t, mem, "a"), newFairClient(t, mem, "b")
+		held := mustAcquire(t, a.Client, "k")
+		waiting := startAcquire(t.Context(), b.Client, "k")
+		time.Sleep(ttl)
+		b.store.always(slow, "delete")
+		mustRelease(t, held)
+		waiting.wait(t)
+		mustRelease(t, waiting.lease)
+		wantKeys(t, mem, "k")
+	})
+}

@@ -29,6 +29,11 @@ func (l *Lease) Release(ctx context.Context) error {
 	limited, stopLimit := withTimeout(ctx, l.s.rt, l.releaseLimit(), errUnanswered)
 	defer stopLimit()
 	final, err := l.free(limited)
+	if err == nil {
+		// After a very short hold the caller's ticket may still be in the queue, and would make
+		// the free lock refuse a try. If the store is slow, the removal goes on in the background.
+		l.cleanups.wait(limited, l.s.rt, l.s.cfg.answerLimit())
+	}
 	if !final && ctx.Err() != nil && l.s.rt.Now() < l.ValidUntil() {
 		l.releaseLater()
 	} else {
