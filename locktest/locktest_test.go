@@ -159,18 +159,18 @@ func TestProbeFindings(t *testing.T) {
 	if out := child(t, "probes", only); !strings.Contains(out, "locktest: Baseline: ") {
 		t.Errorf("with a missing baseline:\n%s", out)
 	}
-	accept := func(id string) {
-		if err := os.WriteFile(baseline, []byte(id), 0o644); err != nil {
+	accept := func(lines string) {
+		if err := os.WriteFile(baseline, []byte(lines), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	accept("")
 	_, advice, _ := strings.Cut(child(t, "probes", only), "to accept")
-	line := regexp.MustCompile(regexp.QuoteMeta(id[1]) + ".*").FindString(advice)
-	if line == "" {
+	if !strings.Contains(advice, id[1]) {
 		t.Errorf("with an empty baseline, the advice is %q", advice)
 	}
-	accept(line)
+	// The model has several bugs, and the advice has a line for each.
+	accept(strings.Join(regexp.MustCompile(`(?m)\S+/\S+ (only|covers .+)$`).FindAllString(advice, -1), "\n"))
 	if out := child(t, "probes", only, "-test.v"); !strings.Contains(out, "--- PASS: TestChild/probe") || !strings.Contains(out, "(accepted)") {
 		t.Errorf("with a baseline:\n%s", out)
 	}
