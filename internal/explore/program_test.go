@@ -353,7 +353,9 @@ func TestLeaseThatIsValidAgainIsBelieved(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(s.Probes[0].History, func(e history.Event) bool { return e.Op == history.OpResume && e.Client == 0 }) {
+		// The summary also lists the measuring runs that have shown a violation.
+		hold := slices.IndexFunc(s.Probes, func(r *executor.Result) bool { return r.Scenario.Probe.Name() == "hold" })
+		if !slices.ContainsFunc(s.Probes[hold].History, func(e history.Event) bool { return e.Op == history.OpResume && e.Client == 0 }) {
 			t.Errorf("%s: the victim's belief did not resume", quirk)
 		}
 	}
