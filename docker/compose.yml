@@ -30,7 +30,7 @@ services:
 
   mongodb:
     image: mongo:8.0.17
-    command: ["mongod", "--replSet", "rs0", "--bind_ip_all"]
+    command: ["mongod", "--replSet", "rs0", "--bind_ip_all", "--setParameter", "ttlMonitorSleepSecs=1"]
     ports: ["127.0.0.1:27017:27017"]
     tmpfs: ["/data/db", "/data/configdb"]
     healthcheck:
