@@ -73,7 +73,17 @@ func (c *conn) intercept(dir Direction, next *chunk) bool {
 		}
 		return in.fate != repeated || c.decoder.Separable(next.id)
 	}
-	for _, in := range c.proxy.tap.reach(next.id, dir, can) {
+	// A client may die as soon as a fault has fired. So mark a request as held before that.
+	prepare := func(in *injection) bool {
+		fires := can(in)
+		if fires && in.holds && dir == Requests {
+			c.proxy.mu.Lock()
+			c.lingers = true
+			c.proxy.mu.Unlock()
+		}
+		return fires
+	}
+	for _, in := range c.proxy.tap.reach(next.id, dir, prepare) {
 		if in.holds && !c.hold(dir, in) {
 			return false
 		}
@@ -123,9 +133,6 @@ func (c *conn) lose(next *chunk, in *injection) bool {
 // hold waits until the fault t ends, or has paused the receiver. It returns false if the chunk that it held is lost after all.
 func (c *conn) hold(dir Direction, t *injection) bool {
 	if dir == Requests {
-		c.proxy.mu.Lock()
-		c.lingers = true
-		c.proxy.mu.Unlock()
 		defer func() { c.lingerUntil = time.Now().Add(lingerTime) }()
 	}
 	var stopped <-chan time.Time
