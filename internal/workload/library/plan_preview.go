@@ -20,8 +20,9 @@ import (
 // are only a few such scripts, and a bug that they show may keep the measurement from ending.
 const previewDepth = 2
 
-// preview queues the previews, given a sample of script.Once. The user's selection of probes, if there
-// is one, takes the place of the selection by yield.
+// preview queues the previews, given a sample of script.Once. They are ordered by yield, and there are
+// more than can start before the plan does, so the host is not idle while the slowest samples wait.
+// The user's selection of probes, if there is one, takes the place of the selection by yield.
 func (e *planner) preview(once *executor.Result) {
 	m := e.assumedProfile(once)
 	probes := slices.Concat(previewScripts(e.abilitiesWith(m)), e.previewFaults(m, once))
@@ -31,11 +32,10 @@ func (e *planner) preview(once *executor.Result) {
 	}
 	probes = where(probes, func(p script.Probe) bool {
 		_, likely := workload.Yield(history.KindLibrary, p)
-		short := !p.HasFault() && len(p.Calls()) <= previewDepth
 		if p.FindScript().Title != "" { // the hand-written scripts are samples, or need the measured times
 			return slices.Contains(e.Only, p.Name())
 		}
-		return likely || short || len(e.Only) > 0
+		return likely || p.HasFault() || len(p.Calls()) <= previewDepth || len(e.Only) > 0
 	})
 	slices.SortStableFunc(probes, func(a, b script.Probe) int { return yield(a) - yield(b) })
 	for i := range probes {
@@ -79,23 +79,24 @@ func previewScripts(a script.Abilities) (probes []script.Probe) {
 	return probes
 }
 
-// previewFaults returns the probes with a fault in the first site of an acquire, a release and a hold.
-// They have the names that planStep will give them. m is the assumed profile.
+// previewFaults returns the probes with a fault in the first site of each step. They have the names
+// that planStep will give them. m is the assumed profile.
 func (e *planner) previewFaults(m history.Profile, once *executor.Result) (probes []script.Probe) {
 	acquire, release := requestsOfOnce(once)
-	requests := map[string][]wire.Request{script.StepAcquire: acquire, script.VerbRelease: release, script.StepHold: nil}
-	if e.contract().Lease == history.Renewed {
-		// No renewal has been seen yet. A request without an operation stands for any request.
-		requests[script.StepHold] = []wire.Request{{Answered: 1}}
-	}
+	seen := map[string][]wire.Request{script.StepAcquire: acquire, script.VerbRelease: release}
+	previewed := map[string]bool{}
 	for _, site := range script.Sites(e.abilitiesWith(m)) {
 		p := script.Probe{Script: site.String()}
 		step := p.FindStep()
-		sent, wanted := requests[step.Name]
-		if !wanted {
+		if previewed[step.Name] {
 			continue
 		}
-		delete(requests, step.Name)
+		previewed[step.Name] = true
+		sent, known := seen[step.Name]
+		if !known && len(acquire) > 0 {
+			// Aim at the step's first request. A request without an operation stands for any request.
+			sent = []wire.Request{{Answered: 1}}
+		}
 		// The zero request stands for the start of the step.
 		for i, q := range slices.Concat([]request{{}}, commonPoints(step, sent, sent)) {
 			p.Point = script.Point{Step: step.Name, Index: i}

@@ -29,6 +29,7 @@ func TestPreviewsAimAtTheRequestsOfOneSample(t *testing.T) {
 		return history.Events{{Op: op, Phase: history.Invoke, At: from}, {Op: op, Phase: history.OK, At: to}}
 	}
 	e := livePlanner()
+	e.Subject.Contract.Lease = "" // a lease of an undeclared kind may be renewed too
 	e.preview(&executor.Result{
 		History:  slices.Concat(call(history.OpAcquire, 1, 3), call(history.OpRelease, 6, 9)),
 		Requests: []wire.Request{{Op: "SET", Sent: 2}, {Op: "PTTL", Sent: 5}, {Op: "GET", Sent: 7}, {Op: "DEL", Sent: 8}},
@@ -43,6 +44,7 @@ func TestPreviewsAimAtTheRequestsOfOneSample(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"acquire/1/delay-request": "SET", "release/2/delay-request": "DEL", "hold/1/delay-request": "", "B.acquire+A.try": "",
+		"release/1/reset-request": "GET", "try/1/delay-request": "", "wait/1/lose-reply": "",
 	} {
 		if got, ok := ops[name]; !ok || got != want {
 			t.Errorf("%s is previewed: %t, at %q", name, ok, got)
