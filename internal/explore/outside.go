@@ -79,7 +79,9 @@ func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) 
 			return err
 		})
 		j.late = func(r report) { e.addSample(r, began) }
-		j.order = []int{-1, i} // ahead of every part of the queue
+		// Samples go ahead of every part of the queue. The caller waits for the slowest of them, so the
+		// longest scripts start first.
+		j.order = []int{-1, -len(p.Calls()), i}
 		e.queue.push(j)
 	}
 	for left > 0 {
