@@ -95,7 +95,7 @@ func TestObserveCountsKilledOrphans(t *testing.T) {
 		kill -KILL $$' >ticks &); exit 1`
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Dir = t.TempDir()
-	m, err := observe(t.Context(), cmd, 1, time.Hour, io.Discard)
+	m, err := observe(t.Context(), cmd, 1, ending{limit: time.Hour}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,9 +113,17 @@ func TestObserveCountsKilledOrphans(t *testing.T) {
 }
 
 func TestObserveInterruptsAtTheLimit(t *testing.T) {
-	m, err := observe(t.Context(), exec.Command("sleep", "600"), 0, time.Millisecond, io.Discard)
+	m, err := observe(t.Context(), exec.Command("sleep", "600"), 0, ending{limit: time.Millisecond}, io.Discard)
 	if r := (result{measurement: m}); err != nil || !r.reachedLimit() || m.Status != 130 {
 		t.Errorf("got %+v and %v, want a run that SIGINT ended at its limit", m, err)
+	}
+}
+
+func TestObserveInterruptsAtTheStory(t *testing.T) {
+	cmd := exec.Command("sh", "-c", `printf 'Found: Two holders\n    0.001s  c0  GET\n'; exec sleep 600`)
+	m, err := observe(t.Context(), cmd, 0, ending{limit: time.Hour, atStory: true}, io.Discard)
+	if r := (result{measurement: m}); err != nil || !r.endedAtStory() || m.Status != 130 || r.exitCell() != "" {
+		t.Errorf("got %+v and %v, want a run that SIGINT ended at its story", m, err)
 	}
 }
 
@@ -123,12 +131,12 @@ func TestTables(t *testing.T) {
 	const s = time.Second
 	file := filepath.Join(t.TempDir(), "results.jsonl")
 	for _, r := range []result{
-		{key{"old", 0, "lock/renew_dead"}, measurement{9 * s, 9 * s, 1, 9 * s, 60 * s, 9}}, // replaced by the next
-		{key{"old", 0, "lock/renew_dead"}, measurement{2 * s, 3 * s, 1, 4 * s, 60 * s, 1}},
-		{key{"old", 0, "lock/loss_late"}, measurement{0, 1 * s, 0, 1 * s, 60 * s, 2}},
-		{key{"old", 0, "jobs/peek"}, measurement{61 * s, 61 * s, 1, 2 * s, 60 * s, 3}},
-		{key{"new", 0, "lock/renew_dead"}, measurement{1 * s, 61 * s, 2, 2 * s, 60 * s, 1}},
-		{key{"new", 6, "correct/lock"}, measurement{0, 30 * s, 0, 8 * s, 60 * s, 7}},
+		{key{"old", 0, "lock/renew_dead"}, measurement{9 * s, 9 * s, 1, 9 * s, 60 * s, 9, false}}, // replaced by the next
+		{key{"old", 0, "lock/renew_dead"}, measurement{2 * s, 3 * s, 1, 4 * s, 60 * s, 1, false}},
+		{key{"old", 0, "lock/loss_late"}, measurement{0, 1 * s, 0, 1 * s, 60 * s, 2, false}},
+		{key{"old", 0, "jobs/peek"}, measurement{61 * s, 61 * s, 1, 2 * s, 60 * s, 3, false}},
+		{key{"new", 0, "lock/renew_dead"}, measurement{1 * s, 61 * s, 2, 2 * s, 60 * s, 1, false}},
+		{key{"new", 6, "correct/lock"}, measurement{0, 30 * s, 0, 8 * s, 60 * s, 7, false}},
 	} {
 		if err := appendResult(file, r); err != nil {
 			t.Fatal(err)

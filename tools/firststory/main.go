@@ -18,6 +18,9 @@
 //	CPU    the CPU time of locksim and of all its descendants, including servers and killed programs
 //	load   the host's load average over the minute before the end of the run
 //
+// With -story, the run of a bug is interrupted at its first story, so "exit" is empty and "CPU" is what the story
+// cost. That takes a fraction of the time, but does not show whether the finding would have been confirmed.
+//
 // A run that reaches -limit is interrupted, and is reported as "none". In a median, such a run counts as longer
 // than all others, and so does a run that misses its bug.
 //
@@ -53,6 +56,7 @@ type benchmark struct {
 	busy     int
 	limit    time.Duration
 	again    bool
+	story    bool
 	out      string
 }
 
@@ -62,6 +66,7 @@ func main() {
 	flag.IntVar(&b.busy, "busy", 0, "the `number` of busy loops that run beside each case")
 	flag.DurationVar(&b.limit, "limit", 3*time.Minute, "the time after which a run is interrupted")
 	flag.BoolVar(&b.again, "again", false, "also run the cases that have a result, and replace that result")
+	flag.BoolVar(&b.story, "story", false, "interrupt the run of a bug at its first story")
 	flag.StringVar(&b.out, "out", "runs/firststory", "the `directory` of the results")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -142,7 +147,8 @@ func (b *benchmark) measure(ctx context.Context, locksim binary, c benchCase) (r
 	cmd := exec.Command(locksim.path, arguments...)
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), env...)
-	m, err := observe(ctx, cmd, b.busy, b.limit, log)
+	until := ending{limit: b.limit, atStory: b.story && groupOf(c.Name) != correctGroup}
+	m, err := observe(ctx, cmd, b.busy, until, log)
 	return result{key{locksim.label, b.busy, c.Name}, m}, err
 }
 

@@ -31,11 +31,19 @@ type measurement struct {
 	CPU    time.Duration `json:"cpu_ns"`
 	Limit  time.Duration `json:"limit_ns"`
 	Load   float64       `json:"load"`
+	// AtStory is set if the run was to be interrupted at its first story.
+	AtStory bool `json:"at_story,omitempty"`
 }
 
-// observe runs cmd beside the given number of busy loops, interrupts it at the limit, and copies its output to log.
-// It waits for all children of this process, so nothing else may start one meanwhile.
-func observe(ctx context.Context, cmd *exec.Cmd, busy int, limit time.Duration, log io.Writer) (measurement, error) {
+// An ending says when a run is interrupted.
+type ending struct {
+	limit   time.Duration // after this time
+	atStory bool          // and, if set, at the first story
+}
+
+// observe runs cmd beside the given number of busy loops, interrupts it as "until" says, and copies its output to
+// log. It waits for all children of this process, so nothing else may start one meanwhile.
+func observe(ctx context.Context, cmd *exec.Cmd, busy int, until ending, log io.Writer) (measurement, error) {
 	// The kernel adds the CPU time of a process to that of the parent that waits for it. As a subreaper, this
 	// process becomes the parent of every descendant whose own parent has died.
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
@@ -50,6 +58,11 @@ func observe(ctx context.Context, cmd *exec.Cmd, busy int, limit time.Duration, 
 
 	started := time.Now()
 	output := &transcript{started: started, log: log}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if until.atStory {
+		output.atStory = cancel
+	}
 	cmd.Stdout = output.stream()
 	cmd.Stderr = output.stream()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -57,9 +70,9 @@ func observe(ctx context.Context, cmd *exec.Cmd, busy int, limit time.Duration, 
 	if err := cmd.Start(); err != nil {
 		return measurement{}, err
 	}
-	stopWatching := interruptAtLimit(ctx, cmd.Process, limit)
+	stopWatching := interruptAtLimit(ctx, cmd.Process, until.limit)
 	status, cpu, waitErr := waitFor(cmd.Process.Pid)
-	m := measurement{Exit: time.Since(started), Status: status, CPU: cpu, Limit: limit}
+	m := measurement{Exit: time.Since(started), Status: status, CPU: cpu, Limit: until.limit, AtStory: until.atStory}
 	stopWatching()
 	stopLoops()
 

@@ -44,6 +44,9 @@ func (r result) asExpected() bool {
 	return !r.reachedLimit() && r.Status == want
 }
 
+// endedAtStory reports whether the run was interrupted because it had printed a story.
+func (r result) endedAtStory() bool { return r.AtStory && r.story() != never }
+
 // story returns the time to the first story, or never. A story in the summary of an interrupted run does not count.
 func (r result) story() time.Duration {
 	if r.Story == 0 || r.Story >= r.Limit {

@@ -118,6 +118,8 @@ func cells(results []result) []string {
 // exitCell returns the time until locksim exited, with the reason if that was not as expected.
 func (r result) exitCell() string {
 	switch {
+	case r.endedAtStory():
+		return ""
 	case r.reachedLimit():
 		return fmt.Sprintf("none in %.0f", r.Limit.Seconds())
 	case !r.asExpected():
@@ -126,13 +128,13 @@ func (r result) exitCell() string {
 	return seconds(r.Exit)
 }
 
-// medians formats the median of each column. A run that did not confirm its bug counts as the longest, also by
-// its CPU time.
+// medians formats the median of each column. A run that did not reach its goal, which is the story or the
+// confirmation of its bug, counts as the longest, also by its CPU time.
 func medians(results []result) []string {
 	var stories, exits, cpus []time.Duration
 	var loads []float64
 	for _, r := range results {
-		if !r.asExpected() {
+		if !r.asExpected() && !r.endedAtStory() {
 			r.Exit = never
 			r.CPU = never
 		}
@@ -141,7 +143,7 @@ func medians(results []result) []string {
 		cpus = append(cpus, r.CPU)
 		loads = append(loads, r.Load)
 	}
-	return []string{seconds(median(stories)), seconds(median(exits)), seconds(median(cpus)), fmt.Sprintf("%.1f", median(loads))}
+	return []string{seconds(median(stories)), unlessAtStory(results, seconds(median(exits))), seconds(median(cpus)), fmt.Sprintf("%.1f", median(loads))}
 }
 
 // median returns the middle value. Of two it returns the greater, because there is no mean of a time and never.
@@ -161,7 +163,16 @@ func counts(results []result) []string {
 			confirmed++
 		}
 	}
-	return []string{fmt.Sprintf("%d of %d", told, len(results)), fmt.Sprintf("%d of %d", confirmed, len(results)), "", ""}
+	of := func(n int) string { return fmt.Sprintf("%d of %d", n, len(results)) }
+	return []string{of(told), unlessAtStory(results, of(confirmed)), "", ""}
+}
+
+// unlessAtStory returns the given cell of the column "exit", or "" if one of the runs was not left to exit.
+func unlessAtStory(results []result, cell string) string {
+	if slices.ContainsFunc(results, result.endedAtStory) {
+		return ""
+	}
+	return cell
 }
 
 func seconds(d time.Duration) string {

@@ -23,6 +23,7 @@ var (
 type transcript struct {
 	started time.Time
 	log     io.Writer
+	atStory func() // if set, is called when the first story begins
 
 	mu         sync.Mutex
 	firstStory time.Duration // 0 until there is one
@@ -56,6 +57,9 @@ func (s *stream) Write(p []byte) (int, error) {
 		}
 		if s.firstStory == 0 && storyLine.MatchString(line) && !lesserLabel.MatchString(s.paragraph) {
 			s.firstStory = at
+			if s.atStory != nil {
+				s.atStory()
+			}
 		}
 		s.paragraph += line
 	}
