@@ -101,6 +101,9 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	case s.Kind == verdict.ShortLease:
 		return "The lease is shorter than --ttl",
 			"Give the application's lease with --ttl, or check the expiry that it sends to the server."
+	case s.Kind == verdict.RanTwice:
+		return cause + " makes a finished job run again",
+			"Read what is left to do after getting the lock, and record the job as done before releasing it."
 	case s.Kind == verdict.Overwrite:
 		return cause + " overwrites a valid lease", "Write or release the lock only if it still names this replica."
 	case p.Fault.Effect == fault.KillMain && (s.Kind != verdict.Stuck || !p.Profile.Permanent):

@@ -30,6 +30,7 @@ var exclusionRules = []timeline.Rule{
 	{Property: verdict.ValidAnswers, Check: noStaleRenewal},
 	{Property: verdict.MutualExclusion, Check: noOverwrite},
 	{Property: verdict.MutualExclusion, Check: workArrivesInOrder},
+	{Property: verdict.MutualExclusion, Check: jobRunsOnce},
 }
 
 // MutualExclusion checks that no lock has more holders at once than it permits. It first asks the
