@@ -57,19 +57,28 @@ func (e *planner) previewAndMeasureCrash(
 }
 
 // preview queues previews of the probes that the first run is enough to plan. They assume that a
-// takeover takes one lease, so there are none unless the user or the requests state the lease.
+// takeover takes one lease. If neither the user nor the requests state the lease, only the races at the
+// start are previewed, because no lease has to expire in those. Such a lock often has no lease at all, and
+// the measurement then waits for over a minute.
 //
-// The previews cannot start before the first run has ended. Only that run shows which requests are
+// Previews cannot start before the first run has ended. Only that run shows which requests are
 // the lock's, how often the leader renews, and whether there is a leader at all.
 func (e *planner) preview() {
 	p := Params(e.Calm.Scenario)
-	if p.Contract.Lease == "" {
-		return
-	}
 	m := *p.Profile
 	m.Takeover = history.Duration(p.TTL)
 	probes, _ := probesOfFirstRun(e.Calm)
-	e.PreviewLikely(append(replica.CalmProbes(), probes...), crashProbe(m), m)
+	probes = append(replica.CalmProbes(), probes...)
+	if p.Contract.Lease == "" {
+		e.PreviewWith(slices.DeleteFunc(probes, func(p script.Probe) bool { return !racesAtStart(p) }), m)
+		return
+	}
+	e.PreviewLikely(probes, crashProbe(m), m)
+}
+
+// racesAtStart reports whether p only makes replicas race for a free lock.
+func racesAtStart(p script.Probe) bool {
+	return p.Script == replica.Together || p.Point.Step == Starting && p.Fault.Effect == fault.DelayRequest
 }
 
 // MeasureCrash measures the time of a takeover; see replica.CrashFunc. It plays a run in which the

@@ -14,17 +14,25 @@ import (
 // SideBySide reports whether several runs of the application may be in progress at once.
 func (e *Planner) SideBySide() bool { return !Collide(e.Subject.Application, e.Scenario.Backend) }
 
-// PreviewLikely previews those of the given probes that are likely to find a bug, the likeliest first,
-// with the profile m; see workload.Explorer.Preview. If the user has selected probes by name, it previews
-// those instead. It does nothing if a preview could not run beside the measurement.
+// PreviewWith previews the probes in their order, with the profile m; see workload.Explorer.Preview. It
+// does nothing if a preview could not run beside the measurement.
+func (e *Planner) PreviewWith(probes []script.Probe, m history.Profile) {
+	if !e.SideBySide() {
+		return
+	}
+	for i := range probes {
+		probes[i].Profile = m
+	}
+	e.Preview(probes)
+}
+
+// PreviewLikely is like PreviewWith, but takes only the probes that are likely to find a bug, the likeliest
+// first. If the user has selected probes by name, it previews those instead.
 //
 // The probe "crash", with which the takeover is measured, comes before all others if it is among the
 // given probes. If nobody takes over, the measurement waits for over a minute, and the preview tells
 // the user much sooner.
 func (e *Planner) PreviewLikely(probes []script.Probe, crash script.Probe, m history.Profile) {
-	if !e.SideBySide() {
-		return
-	}
 	rank := func(p script.Probe) (rank int, likely bool) {
 		if p.Name() == crash.Name() {
 			return -1, true
@@ -34,7 +42,6 @@ func (e *Planner) PreviewLikely(probes []script.Probe, crash script.Probe, m his
 	var chosen []script.Probe
 	for _, p := range probes {
 		if _, likely := rank(p); likely || len(e.Only) > 0 {
-			p.Profile = m
 			chosen = append(chosen, p)
 		}
 	}
@@ -43,5 +50,5 @@ func (e *Planner) PreviewLikely(probes []script.Probe, crash script.Probe, m his
 		rankB, _ := rank(b)
 		return cmp.Compare(rankA, rankB)
 	})
-	e.Preview(chosen)
+	e.PreviewWith(chosen, m)
 }
