@@ -43,10 +43,10 @@ const UnrecordedStalls = 2
 const UnrecordedReadDelay = 2 * WorkSlack
 
 // StallInMeasurement is how much of a measured time may consist of stalls, if the measurement is to
-// be used. Stalls may thus double the true value, or add one lease to it, and the limits that
-// follow from it grow too. A stricter bound would reject applications that keep the host busy by
-// themselves while they start.
-func StallInMeasurement(measured, lease time.Duration) time.Duration { return max(measured/2, lease) }
+// be used. The argument "usual" is how long such a time may well be: a lease, or [StartupTime] for the
+// start of a program. Stalls may thus double the true value, or add the usual time to it, and the limits
+// that follow from it grow too.
+func StallInMeasurement(measured, usual time.Duration) time.Duration { return max(measured/2, usual) }
 
 // RequestHeadroom is how long the host may stall during a request without making the request time
 // out. It is half the timeout, on the assumption that a healthy server replies within the other

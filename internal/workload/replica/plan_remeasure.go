@@ -39,7 +39,8 @@ func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
 			*m = unmeasured
 			return measureCrash(ctx, play, s, m, strict)
 		}
-		return e.untilUnspoiled(ctx, measure, func(r *executor.Result) bool { return inflates(r, m.Takeover.D()) })
+		spoiled := func(r *executor.Result) bool { return inflates(r, m.Takeover.D(), r.Params.TTL) }
+		return e.untilUnspoiled(ctx, measure, spoiled)
 	}
 }
 
@@ -77,13 +78,17 @@ func spoilsProfile(calm *executor.Result) bool {
 	// assume that some renewals go unseen, and would not look for work after the end of the lease.
 	known := calm.Params.Contract.Lease == history.Renewed
 	hidesRenewals := known && m.RenewEvery.D() >= calm.Params.TTL && workload.Stalled(calm)
-	return hidesRenewals || inflates(calm, m.Work.Every.D()) || inflates(calm, max(m.Work.Startup, m.Work.Ready).D())
+	// The time of a start has nothing to do with the lease. A JVM's compiler threads keep two cores busy
+	// while it starts, so its whole start counts as a stall, however idle the host is.
+	slowStart := inflates(calm, max(m.Work.Startup, m.Work.Ready).D(), max(calm.Params.TTL, limits.StartupTime))
+	return hidesRenewals || slowStart || inflates(calm, m.Work.Every.D(), calm.Params.TTL)
 }
 
-// inflates reports whether the stalls of r may have added too much to a time that was measured in r.
-func inflates(r *executor.Result, measured time.Duration) bool {
+// inflates reports whether the stalls of r may have added too much to a time that was measured in r. The
+// argument "usual" is that of limits.StallInMeasurement.
+func inflates(r *executor.Result, measured, usual time.Duration) bool {
 	p := &r.Params
 	return slices.ContainsFunc(p.Stalls, func(s history.Stall) bool {
-		return p.Stalled(s.From, s.From+measured) > limits.StallInMeasurement(measured, p.TTL)
+		return p.Stalled(s.From, s.From+measured) > limits.StallInMeasurement(measured, usual)
 	})
 }

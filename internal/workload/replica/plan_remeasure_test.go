@@ -13,7 +13,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
-// A stallingExplorer plays runs with a ttl of 1s. In the first few of them, the host stalls for 5s.
+// A stallingExplorer plays runs with a ttl of 1s. In the first few of them, the host stalls for 25s.
 type stallingExplorer struct {
 	workload.Explorer
 	stalled int
@@ -30,7 +30,7 @@ func (x *stallingExplorer) PlayNow(_ context.Context, a workload.Assignment) (*e
 	r.Params.Contract.Lease = history.Renewed
 	if x.stalled > 0 {
 		x.stalled--
-		r.Params.Stalls = []history.Stall{{To: 5 * time.Second}}
+		r.Params.Stalls = []history.Stall{{To: 25 * time.Second}}
 		x.spoil(&a.Probe.Profile)
 	}
 	return r, nil
@@ -48,7 +48,7 @@ func TestStalledMeasurementCannotPass(t *testing.T) {
 	for name, spoil := range map[string]func(*history.Profile){
 		"renewals": func(m *history.Profile) { m.RenewEvery = history.Duration(time.Second) },
 		"work":     func(m *history.Profile) { m.Work.Every = long },
-		"standby":  func(m *history.Profile) { m.Work.Ready = long },
+		"standby":  func(m *history.Profile) { m.Work.Ready = 5 * long },
 		"takeover": func(m *history.Profile) { m.Takeover = long },
 	} {
 		for stalled, incomplete := range map[int]bool{2: false, 100: true} {
@@ -61,5 +61,13 @@ func TestStalledMeasurementCannotPass(t *testing.T) {
 				t.Errorf("%s, after %d stalled runs: %q, with %+v", name, stalled, e.Incomplete, e.Profile)
 			}
 		}
+	}
+}
+
+func TestStartThatKeepsTheHostBusyIsMeasuredOnce(t *testing.T) {
+	calm := &executor.Result{Params: history.Params{TTL: time.Second, Stalls: []history.Stall{{To: 4 * time.Second}}}}
+	calm.Scenario.Probe = &script.Probe{Profile: history.Profile{Work: history.Work{Startup: history.Duration(4 * time.Second)}}}
+	if spoilsProfile(calm) {
+		t.Error("a start of 4s that counts as one stall has spoiled the profile")
 	}
 }
