@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -61,14 +62,16 @@ func jobRunsOnce(p *timeline.Pass) {
 	}
 	first := all[i]
 	finished := events[first.exited].Time()
+	lapses := func(client int, at time.Duration) bool { return p.ReplicasHaveLease() && p.ReplicaMayLapse(client, at) }
 	p.Tally.Count(index.NotExempt)
 	for _, again := range all {
 		at := events[again.began].Time()
 		switch {
 		case again.began < first.exited:
 		case p.Exempts(mayLookUndone(p, at), index.ExemptTampered):
-		case p.Exempts(p.ReplicasHaveLease() && p.ReplicaMayLapse(first.client, finished), index.ExemptStalled):
-			// The second replica may have taken over, and found the job unfinished.
+		case p.Exempts(lapses(first.client, finished) || lapses(again.client, at), index.ExemptStalled):
+			// Either replica may have read the job's state under a lease that the other then took over.
+		case p.Exempts(mayHaveBeenDeposed(p, again, events[first.began].Time()), index.ExemptMayHaveExpired):
 		default:
 			s := verdict.Symptom{Kind: verdict.RanTwice, Note: "does the job again", Client: again.client, At: at, Timing: true}
 			p.Report(s, []int{again.started, first.began, first.exited, again.began},
@@ -86,6 +89,15 @@ func finishes(p *timeline.Pass, a attempt) bool {
 	}
 	return !slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		return f.Hits(a.client) && f.Overlaps(events[a.started].Time(), events[a.exited].Time())
+	})
+}
+
+// mayHaveBeenDeposed reports whether a fault may have held a up while it had the lock, until its lease
+// ran out and another replica began to work at the given time. The job was then still to be done when a
+// looked, and a cannot know better.
+func mayHaveBeenDeposed(p *timeline.Pass, a attempt, succeeded time.Duration) bool {
+	return !p.Profile.Permanent && slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
+		return f.Hits(a.client) && f.Overlaps(p.Index.Events[a.started].Time(), succeeded) && succeeded-f.From >= limits.LeastLeaseLeft(p.TTL)
 	})
 }
 
