@@ -39,9 +39,22 @@ func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
 			*m = unmeasured
 			return measureCrash(ctx, play, s, m, strict)
 		}
-		spoiled := func(r *executor.Result) bool { return inflates(r, m.Takeover.D(), r.Params.TTL) }
-		return e.untilUnspoiled(ctx, measure, spoiled)
+		return e.untilUnspoiled(ctx, measure, func(r *executor.Result) bool { return spoilsTakeover(r, *m) })
 	}
+}
+
+// spoilsTakeover reports whether stalls have inflated m.Takeover, which was measured in the given run.
+// Only the stalls after the crash count, and not those with which the replicas started.
+func spoilsTakeover(crash *executor.Result, m history.Profile) bool {
+	var at time.Duration
+	if len(crash.Firings) > 0 {
+		at = crash.Firings[0].At
+	}
+	usual := crash.Params.TTL
+	if m.Work.Job { // its successor has yet to start
+		usual += m.Work.Startup.D()
+	}
+	return crash.Params.Stalled(at, at+m.Takeover.D()) > limits.StallInMeasurement(m.Takeover.D(), usual)
 }
 
 // untilUnspoiled calls the function "measure" until its result is not spoiled, and returns the last

@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
+	"github.com/lockproof/lockproof/sim"
 )
 
 // A stallingExplorer plays runs with a ttl of 1s. In the first few of them, the host stalls for 25s.
@@ -69,5 +70,16 @@ func TestStartThatKeepsTheHostBusyIsMeasuredOnce(t *testing.T) {
 	calm.Scenario.Probe = &script.Probe{Profile: history.Profile{Work: history.Work{Startup: history.Duration(4 * time.Second)}}}
 	if spoilsProfile(calm) {
 		t.Error("a start of 4s that counts as one stall has spoiled the profile")
+	}
+}
+
+func TestOnlyStallsAfterTheCrashSpoilATakeover(t *testing.T) {
+	const s = time.Second
+	for stall, want := range map[history.Stall]bool{{To: 4 * s}: false, {From: 5 * s, To: 9 * s}: true} {
+		crash := &executor.Result{Params: history.Params{TTL: s, Stalls: []history.Stall{stall}}}
+		crash.Firings = []sim.Firing{{At: 5 * s}}
+		if got := spoilsTakeover(crash, history.Profile{Takeover: history.Duration(3 * s)}); got != want {
+			t.Errorf("with the stall %v: got %t", stall, got)
+		}
 	}
 }
