@@ -93,8 +93,9 @@ func (e *planner) previewFaults(m history.Profile, once *executor.Result) (probe
 		}
 		previewed[step.Name] = true
 		sent, known := seen[step.Name]
-		if !known && len(acquire) > 0 {
-			// Aim at the step's first request. A request without an operation stands for any request.
+		if !known && !step.Secondary && len(acquire) > 0 {
+			// Aim at the step's first request. A request without an operation stands for any request. The plan
+			// seldom has probes at the requests of a secondary step, and a preview should find only what the plan can.
 			sent = []wire.Request{{Answered: 1}}
 		}
 		// The zero request stands for the start of the step.

@@ -50,6 +50,9 @@ func TestPreviewsAimAtTheRequestsOfOneSample(t *testing.T) {
 			t.Errorf("%s is previewed: %t, at %q", name, ok, got)
 		}
 	}
+	if _, ok := ops["waiting/1/delay-request"]; ok {
+		t.Error("a request of a secondary step is previewed")
+	}
 }
 
 func TestOnlyRunsTheSitesThatItNeeds(t *testing.T) {
