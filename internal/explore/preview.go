@@ -94,11 +94,14 @@ func (e *engine) adoptPreviews() {
 	e.samples = filter(e.samples, func(s sample) bool { return !s.preview })
 	for _, s := range slices.Backward(previews) { // the probe that is hurried last runs first
 		accused := workload.Accuses(s.Result)
+		m := e.Profile
+		// Any run may be the first to show that the program exits with an error if the lock is held.
+		m.Work.FailsIfHeld = m.Work.FailsIfHeld || s.Scenario.Probe.Profile.Work.FailsIfHeld
 		if s.Interrupted {
-			dropExcused(s.Result, e.Profile)
+			dropExcused(s.Result, m)
 		} else {
-			s.Scenario.Probe.Profile = e.Profile
-			workload.Recheck(context.Background(), s.Result, e.Profile)
+			s.Scenario.Probe.Profile = m
+			workload.Recheck(context.Background(), s.Result, m)
 			// The history of a library has only its calls, so its verdict is now as good as any. That of an
 			// application also depends on the profile, which has decided what was recorded as work.
 			s.assumed = s.Params.HasReplicas()
@@ -141,11 +144,14 @@ func (e *engine) entryOfSample(s sample) *entry {
 // dependsOnWaits reports whether the sample s may have the symptom only because it was played, or
 // checked, before the profile was complete.
 //
-// That is true of any symptom of liveness. For example, a lock seems stuck after a crash until its slow
-// takeover has been measured. The waits of a preview are mere guesses, so its other missed time limits
-// do not count either, and neither does a task that might have finished after a longer wait.
+// That is true of any symptom of liveness, except for a replica that exits with an error. For example, a
+// lock seems stuck after a crash until its slow takeover has been measured. The waits of a preview are
+// mere guesses, so its other missed time limits do not count either, and neither does a task that might
+// have finished after a longer wait.
 func (s sample) dependsOnWaits(symptom verdict.Symptom) bool {
 	switch {
+	case symptom.Kind == verdict.ReplicaFails:
+		return false
 	case isLiveness(s.Result, symptom):
 		return true
 	case !s.preview:

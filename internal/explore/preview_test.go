@@ -36,6 +36,7 @@ func TestPreviewNeitherPassesNorFailsAProbe(t *testing.T) {
 		{[]string{runsOnce, runsTwice}, verdict.Violation},
 		{[]string{runsTwice, runsOnce}, verdict.Unknown},
 		{[]string{runsTwice, runsTwice, runsOnce}, verdict.Violation},
+		{[]string{runsOnce + "exit! c1 24 fail;", runsOnce}, verdict.Unknown}, // no wait explains an error
 	} {
 		q := fakeQueue{runs: map[int][]string{0: c.runs}}.previewing(nil, queueProbes()[0]).awaitingPreview()
 		if got, why := q.explore(t.Context(), t, "nats", explore.Config{}).Verdict(); got != c.want {
