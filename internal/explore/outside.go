@@ -101,6 +101,8 @@ type sample struct {
 	err error
 	// preview is set if the run was queued by Preview, or by Begin and has not been awaited.
 	preview bool
+	// rechecked is set if the preview was checked with the measured profile as soon as it had ended.
+	rechecked bool
 }
 
 // addSample remembers a run that was played outside the plan. began is the value of e.ended when

@@ -69,6 +69,12 @@ func (e *engine) addPreview(r report, began int) {
 	}
 	s.preview = true
 	s.assumed = true
+	// The history of a library has only its calls, so the measured profile gives it a true verdict. Its plan
+	// may be long in coming, above all on a busy host.
+	if e.Measured && s.err == nil && !s.Interrupted && !s.Params.HasReplicas() {
+		workload.Recheck(context.Background(), s.Result, e.Profile)
+		s.rechecked = true
+	}
 	e.samples = append(e.samples, s)
 	e.showSample(s)
 	if e.started {

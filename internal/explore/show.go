@@ -66,7 +66,8 @@ func (e *engine) showSample(s sample) {
 	}
 	for _, symptom := range s.Verdict.Symptoms {
 		// Harm is worth showing even if a longer wait may yet undo it.
-		likely := workload.Harms(symptom) || !s.dependsOnWaits(symptom) || s.leavesLockTaken(symptom) || s.lacksSuccessor(symptom)
+		certain := s.rechecked || !s.dependsOnWaits(symptom)
+		likely := certain || workload.Harms(symptom) || s.leavesLockTaken(symptom) || s.lacksSuccessor(symptom)
 		if symptom.Violates() && likely && e.isFirstSight(s.Result, symptom) {
 			f := describeSymptom(s.Result, symptom)
 			f.Unconfirmed = true

@@ -154,6 +154,24 @@ func (e *engine) libraryPreview(events string) *executor.Result {
 	return r
 }
 
+func TestStuckPreviewIsShownOnceTheLockIsMeasured(t *testing.T) {
+	for _, measured := range []bool{false, true} {
+		e, v := watchedEngine()
+		e.Profile = history.Profile{Lease: history.Duration(time.Second), Takeover: history.Duration(time.Second)}
+		e.Measured = measured
+		r := e.resultOf(script.Probe{Script: "A.acquire+A.crash"})
+		r.Params, r.History = historytest.Parse("acquire c0 1-2; crash c0 3; acquire c1 4-")
+		r.Params.Kind = history.KindLibrary
+		r.Params.TTL = time.Second
+		r.Params.End = time.Minute
+		workload.Recheck(t.Context(), r, e.Profile)
+		e.addPreview(report{result: r}, 0)
+		if shown := len(v.found) > 0 && v.found[0].Unconfirmed; shown != measured {
+			t.Errorf("measured %t: found %+v, symptoms %+v", measured, v.found, r.Verdict.Symptoms)
+		}
+	}
+}
+
 // The budget may end when the takeover has been measured, but not yet what else may excuse two holders.
 func TestIncompleteProfileConfirmsNoPreview(t *testing.T) {
 	e := testEngine()
