@@ -190,7 +190,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 
 // NoteStale adds a note that lists the IDs in the baseline that no finding has, unless only some of
 // the probes were run. It adds another note for each line of the baseline that has only the kind of
-// a failing finding, and not its whole ID. It also warns if the end of the budget may have changed IDs.
+// a failing finding, and not its whole ID.
 func (s *Summary) NoteStale(c Config) {
 	stale := slices.DeleteFunc(slices.Concat(c.Accepted, c.AcceptedFindings), func(id string) bool {
 		// Two subjects are probed in two runs with one baseline. An ID of the other run is not
@@ -203,9 +203,6 @@ func (s *Summary) NoteStale(c Config) {
 			s.Notes = append(s.Notes, f.Kind+" in the baseline is a kind of bug, and accepts none; "+
 				"list the whole id, or update the baseline")
 		}
-	}
-	if s.OutOfBudget != "" && c.accepts() && slices.ContainsFunc(s.Findings, finding.Finding.Fails) {
-		s.Notes = append(s.Notes, "IDs depend on which probes ran, so the baseline may accept in a whole run what seems new in this one")
 	}
 	complete := !s.Interrupted && s.OutOfBudget == "" && s.Incomplete == "" && len(c.Only) == 0
 	if len(stale) > 0 && complete {

@@ -89,3 +89,25 @@ func TestBudget(t *testing.T) {
 		})
 	}
 }
+
+// A quick probe shows a bug that might yet shrink to a simpler probe, which takes longer.
+func TestBudgetDoesNotMakeAListedBugNew(t *testing.T) {
+	for listed, want := range map[string]verdict.Status{
+		"task/paused/ran-twice:work/3/pause": verdict.Unknown,
+		"task/paused/task-lost:work/3/pause": verdict.Violation,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := fakeQueue{runs: map[int][]string{0: {runsThrice}}}
+			q.measure = func(_ context.Context, e *workload.Exploration) error {
+				e.Add(queueProbes()[3]) // the first probe of the plan is the simplest
+				return nil
+			}
+			c := explore.Config{Accepted: []string{listed}, Budget: 150 * time.Second}
+			s, err := explore.RunWorkload(t.Context(), timedQueue{fakeQueue: q}, subjects.Subject{}, scenario.Scenario{Backend: "nats"}, c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantVerdict(t, s, want)
+		})
+	}
+}

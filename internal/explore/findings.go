@@ -285,6 +285,10 @@ func (e *engine) summarize() *Summary {
 	e.groups, _ = e.regroup()
 	for _, g := range e.groups {
 		f := e.describeGroup(g)
+		if e.mayBeListed(g) {
+			f.Unconfirmed = true
+			e.Note(f.ID + " may be a bug that the baseline lists: the budget ended before the probes that decide its ID")
+		}
 		s.Findings = append(s.Findings, f)
 		s.Probes = append(s.Probes, f.Run)
 	}
