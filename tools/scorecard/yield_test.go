@@ -44,6 +44,7 @@ func TestYieldMatchesRecordedFindings(t *testing.T) {
 	r.addCases(t)
 	r.addVerdicts(t)
 	r.addBlindReports(t)
+	r.addBlindApplications(t)
 	want := yieldHeader
 	for _, kind := range []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks} {
 		want += "\n"
@@ -190,6 +191,18 @@ func (r record) addBlindReports(t *testing.T) {
 	}
 	for _, m := range reports {
 		r.add(m[1], "task/", m[2])
+	}
+}
+
+// addBlindApplications adds the bugs of applications that were chosen blind, and whose probes are known.
+func (r record) addBlindApplications(t *testing.T) {
+	found := regexp.MustCompile("(?m)^\\| ([^|]+) \\|.*`([^`]+)` in `([^`]+)`")
+	reports := found.FindAllStringSubmatch(readText(t, "results/blind.md"), -1)
+	if len(reports) == 0 {
+		t.Error("no probe was found for the applications that were chosen blind")
+	}
+	for _, m := range reports {
+		r.add(m[1], m[2], m[3])
 	}
 }
 
