@@ -203,6 +203,8 @@ class Lease:
 class Lock(lockproof.Adapter):
     name = "buggy_redis " + (BUG or "correct")
     loss_callback = "loss" in EXPOSE
+    # Without a deadline, even the correct lock has two holders in a partition, which only a declaration allows.
+    lease = None if "deadline" in EXPOSE else "renewed"
 
     def connect(self):
         self.redis = Redis(self.env.host, self.env.port, float(os.environ.get("TIMEOUT", self.env.request_timeout)))
