@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -44,17 +45,30 @@ func (e *Planner) repeatingCrash(measureCrash CrashFunc) CrashFunc {
 }
 
 // spoilsTakeover reports whether stalls have inflated m.Takeover, which was measured in the given run.
-// Only the stalls after the crash count, and not those with which the replicas started.
+// Only the stalls within the takeover count, and not those with which the replicas started.
 func spoilsTakeover(crash *executor.Result, m history.Profile) bool {
-	var at time.Duration
-	if len(crash.Firings) > 0 {
-		at = crash.Firings[0].At
-	}
+	at := takeoverBegan(crash)
 	usual := crash.Params.TTL
 	if m.Work.Job { // its successor has yet to start
 		usual += m.Work.Startup.D()
 	}
 	return crash.Params.Stalled(at, at+m.Takeover.D()) > limits.StallInMeasurement(m.Takeover.D(), usual)
+}
+
+// takeoverBegan returns the time from which the takeover in the given run counts. That is the crash, or
+// for a leader its last request before the crash.
+func takeoverBegan(crash *executor.Result) time.Duration {
+	if len(crash.Firings) == 0 {
+		return 0
+	}
+	crashed := crash.Firings[0].At
+	for _, e := range slices.Backward(crash.History) {
+		renews := e.Client == script.Victim && e.Op == history.OpRequest && e.Time() <= crashed
+		if renews && crash.Params.Kind == history.KindLeader {
+			return e.Time()
+		}
+	}
+	return crashed
 }
 
 // untilUnspoiled calls the function "measure" until its result is not spoiled, and returns the last

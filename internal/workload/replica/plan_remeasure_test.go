@@ -73,11 +73,12 @@ func TestStartThatKeepsTheHostBusyIsMeasuredOnce(t *testing.T) {
 	}
 }
 
-func TestOnlyStallsAfterTheCrashSpoilATakeover(t *testing.T) {
+func TestOnlyStallsWithinATakeoverSpoilIt(t *testing.T) {
 	const s = time.Second
-	for stall, want := range map[history.Stall]bool{{To: 4 * s}: false, {From: 5 * s, To: 9 * s}: true} {
-		crash := &executor.Result{Params: history.Params{TTL: s, Stalls: []history.Stall{stall}}}
-		crash.Firings = []sim.Firing{{At: 5 * s}}
+	for stall, want := range map[history.Stall]bool{{To: 4 * s}: false, {From: 5 * s, To: 7 * s}: true} {
+		crash := &executor.Result{Params: history.Params{Kind: history.KindLeader, TTL: s, Stalls: []history.Stall{stall}}}
+		crash.History = history.Events{{Op: history.OpRequest, At: int64(5 * s)}}
+		crash.Firings = []sim.Firing{{At: 7 * s}}
 		if got := spoilsTakeover(crash, history.Profile{Takeover: history.Duration(3 * s)}); got != want {
 			t.Errorf("with the stall %v: got %t", stall, got)
 		}
