@@ -167,6 +167,11 @@ func TestWork(t *testing.T) {
 		{name: "a migration that was interrupted", work: once, history: staleList + "; 1 cut 2.5 2.6"},
 		{name: "a migration that failed", work: once, history: "0 start 0; 0 delay 1.9 4; 1 start 1; 1 work 2 3; 1 fails 3; 0 work 4 5"},
 		{name: "a migration whose lease ran out in a delay", work: once, history: "0 start 0; 0 delay 1 6; 1 start 1; 1 work 4 5; 1 exit 5; 0 work 6 7"},
+		{
+			name: "a migration with an advisory lock", want: "c0 ran-twice violation",
+			work:    history.Work{Job: true, Once: history.Duration(time.Second), EndsWithProcess: true},
+			history: "0 start 0; 0 delay 1 6; 1 start 1; 1 work 4 5; 1 exit 5; 0 work 6 7",
+		},
 		{name: "a migration in steps", work: once, history: "0 start 0; 1 start 0; 1 work 1 2; 0 work 2.1 3; 0 exit 3.1; 1 exit 3.1"},
 		{
 			name: "a migration whose lease ran out in a stall", work: once, declared: true, want: "c0 ran-twice undecided",

@@ -80,7 +80,8 @@ const (
 // The kinds of symptoms for the replicas of a scheduler or a queue, which share tasks among them.
 // See docs/reference/tasks.md.
 const (
-	// RanTwice means that a task was begun more often than it was submitted.
+	// RanTwice means that a task was begun more often than it was submitted, or that a job which works
+	// only once was begun again after it had been finished.
 	RanTwice SymptomKind = "ran-twice"
 	// TaskLost means that a task was submitted or begun, and did not finish.
 	TaskLost SymptomKind = "task-lost"

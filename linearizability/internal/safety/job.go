@@ -92,12 +92,16 @@ func finishes(p *timeline.Pass, a attempt) bool {
 	})
 }
 
-// mayHaveBeenDeposed reports whether a fault may have held a up while it had the lock, until its lease
-// ran out and another replica began to work at the given time. The job was then still to be done when a
-// looked, and a cannot know better.
+// mayHaveBeenDeposed reports whether a fault held a up for so long, before another replica began to work
+// at the given time, that a lease could have run out. The history does not show whether a had a lease
+// by then. If it had, the job was still to be done when a looked, and a cannot know better.
 func mayHaveBeenDeposed(p *timeline.Pass, a attempt, succeeded time.Duration) bool {
+	started := p.Index.Events[a.started].Time()
 	return !p.Profile.Permanent && slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Hits(a.client) && f.Overlaps(p.Index.Events[a.started].Time(), succeeded) && succeeded-f.From >= limits.LeastLeaseLeft(p.TTL)
+		// No delay ends a lock that is built into the store, such as an advisory lock.
+		harmless := p.Profile.Work.EndsWithProcess && f.Impact() == faulttable.Delays
+		long := succeeded-f.From >= limits.LeastLeaseLeft(p.TTL)
+		return f.Hits(a.client) && f.Overlaps(started, succeeded) && long && !harmless
 	})
 }
 
