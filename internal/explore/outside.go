@@ -169,7 +169,7 @@ func (e *engine) adoptUnmeasured(s sample) {
 	unplanned := s.preview && e.started && e.named[s.Scenario.Probe.Name()] == nil
 	switch {
 	case !workload.Accuses(s.Result):
-	case unplanned && !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates):
+	case unplanned && len(s.Firings) == 0 && !slices.ContainsFunc(v.Symptoms, verdict.Symptom.Violates):
 		// The preview may have aimed at a request that is never sent. No later run could then clear the doubt.
 	case s.err != nil:
 		e.unknown(e.entryOfSample(s), s.Result, s.err)

@@ -72,6 +72,7 @@ func (e *engine) addPreview(r report, began int) {
 	// The history of a library has only its calls, so the measured profile gives it a true verdict. Its plan
 	// may be long in coming, above all on a busy host.
 	if e.Measured && s.err == nil && !s.Interrupted && !s.Params.HasReplicas() {
+		s.Scenario.Probe.Profile = e.Profile
 		workload.Recheck(context.Background(), s.Result, e.Profile)
 		s.rechecked = true
 	}

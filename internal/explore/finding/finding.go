@@ -52,7 +52,8 @@ type Finding struct {
 	// would only have failed in the same way.
 	Skipped int
 	// Unconfirmed reports that the symptom may not be the lock's fault. Either an unrecorded stall
-	// could explain it and it has not recurred, or the checker could not decide it.
+	// could explain it and it has not recurred, or the checker could not decide it. It is also set if
+	// the budget ended before it was clear whether the baseline accepts the finding.
 	Unconfirmed bool
 	// Accepted reports that the baseline accepts all of the finding's failures.
 	Accepted bool
