@@ -105,7 +105,8 @@ func (b *benchmark) run(ctx context.Context, names []string) error {
 	for _, c := range cases {
 		for _, locksim := range b.binaries {
 			earlier, found := find(saved, key{locksim.label, b.busy, c.Name})
-			if found && !b.again && !earlier.cutShort(b.limit) {
+			cutShort := earlier.cutShort(b.limit) || earlier.endedAtStory() && !b.story
+			if found && !b.again && !cutShort {
 				continue
 			}
 			r, err := b.measure(ctx, locksim, c)
