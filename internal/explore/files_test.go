@@ -18,9 +18,9 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore"
-	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/trace"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -55,7 +55,7 @@ func pidLink(dir func(*lockproof.Call) string) lockproof.Adapter[string] {
 
 func needTracing(t *testing.T) {
 	slow.Test(t)
-	if err := filecall.Available(); err != nil {
+	if err := trace.Available(); err != nil {
 		t.Skip(err)
 	}
 }
@@ -146,7 +146,7 @@ func TestFileCallsRefusedAreNotTested(t *testing.T) {
 	needTracing(t)
 	cmd, ended := exec.Command(os.Args[0], "-test.run", t.Name()), make(chan error)
 	cmd.Env, cmd.Stdout = append(os.Environ(), traced+"=1"), t.Output()
-	if err := filecall.Start(cmd, t.TempDir(), nil, func(err error) { ended <- err }); err != nil {
+	if err := trace.Start(cmd, func(err error) { ended <- err }); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-ended; err != nil {

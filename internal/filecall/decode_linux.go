@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // maxData is how many bytes of a read or a write are kept. It is far more than a report shows, so that a secret is
@@ -16,7 +18,7 @@ const maxData = 4 << 10
 
 // A decoder turns the registers and the memory of a stopped thread into a Call, and later into its Result.
 type decoder struct {
-	thread   thread
+	thread   *trace.Thread
 	dir      string
 	call     Call
 	relevant bool   // the call concerns dir
@@ -25,12 +27,11 @@ type decoder struct {
 }
 
 // decode decodes the call before which t is stopped. It returns nil unless that concerns dir.
-func decode(t thread, dir string) *decoder {
-	info := t.syscall()
-	s := signatures()[info.value]
+func decode(t *trace.Thread, dir string) *decoder {
+	s := signatures()[t.Call.Number]
 	d := &decoder{thread: t, dir: dir, base: unix.AT_FDCWD, call: Call{Op: s.op}}
 	for i, p := range s.parameters {
-		d.argument(p, info.args[i], info.args[i+1])
+		d.argument(p, t.Call.Args[i], t.Call.Args[i+1])
 	}
 	if !d.relevant {
 		return nil
@@ -41,13 +42,13 @@ func decode(t thread, dir string) *decoder {
 func (d *decoder) argument(p parameter, value, next uint64) {
 	switch p {
 	case descriptor:
-		d.addFile(d.thread.file(int32(value)))
+		d.addFile(d.thread.File(int32(value)))
 	case base:
 		d.base = int32(value)
 	case entry, target:
-		d.addPath(d.thread.text(value), p == target)
+		d.addPath(d.thread.Text(value), p == target)
 	case linkText:
-		d.call.Data = d.thread.text(value)
+		d.call.Data = d.thread.Text(value)
 	default:
 		if d.relevant { // the paths come first
 			d.detail(p, value, next)
@@ -58,13 +59,13 @@ func (d *decoder) argument(p parameter, value, next uint64) {
 func (d *decoder) detail(p parameter, value, next uint64) {
 	switch p {
 	case input:
-		d.call.Data = string(d.thread.read(value, min(next, maxData)))
+		d.call.Data = string(d.thread.Read(value, min(next, maxData)))
 	case inputVector:
-		d.detail(input, d.thread.word(value), d.thread.word(value+8))
+		d.detail(input, d.thread.Word(value), d.thread.Word(value+8))
 	case output:
 		d.output = value
 	case openHow:
-		d.detail(openFlags, d.thread.word(value), 0)
+		d.detail(openFlags, d.thread.Word(value), 0)
 	case openFlags:
 		d.renameIf(value&unix.O_CREAT != 0, "create")
 		d.addIf(value&unix.O_EXCL != 0, "O_EXCL")
@@ -77,7 +78,7 @@ func (d *decoder) detail(p parameter, value, next uint64) {
 		d.addIf(value&unix.LOCK_EX != 0, "LOCK_EX")
 		d.addIf(value&unix.LOCK_NB != 0, "LOCK_NB")
 	case fcntlCommand:
-		command, kind := lockCommands[int32(value)], int16(d.thread.word(next)) // l_type begins struct flock
+		command, kind := lockCommands[int32(value)], int16(d.thread.Word(next)) // l_type begins struct flock
 		d.relevant = command != ""
 		d.addIf(d.relevant, command)
 		d.renameIf(kind == unix.F_UNLCK, "unlock")
@@ -110,7 +111,7 @@ func (d *decoder) addPath(path string, follow bool) {
 		return // like fstat, it is left out: runtimes add several to each open
 	}
 	if !filepath.IsAbs(path) {
-		path = d.thread.file(d.base) + "/" + path // cleaning would be wrong for ".." after a symbolic link
+		path = d.thread.File(d.base) + "/" + path // cleaning would be wrong for ".." after a symbolic link
 	}
 	path = resolveParent(path)
 	if _, inside := d.relative(path); follow && !inside {
@@ -145,13 +146,13 @@ func resolveParent(path string) string {
 	return filepath.Join(resolved, name)
 }
 
-// decodeResult decodes the result of the call, after which the thread is stopped.
-func (d *decoder) decodeResult() Result {
-	switch n := int64(d.thread.syscall().value); {
+// decodeResult decodes the result n of the call, after which the thread is stopped.
+func (d *decoder) decodeResult(n int64) Result {
+	switch {
 	case n < 0: // the kernel's own codes, for a wait that a signal has interrupted, have no names
 		return Result{Errno: cmp.Or(unix.ErrnoName(unix.Errno(-n)), "EINTR")}
 	case d.output != 0:
-		return Result{Data: d.thread.read(d.output, min(uint64(n), maxData))}
+		return Result{Data: d.thread.Read(d.output, min(uint64(n), maxData))}
 	}
 	return Result{}
 }

@@ -1,12 +1,8 @@
 // Package filecall stops a program and its descendants at their system calls on the files of one
-// directory, so that each call can be logged, held or made to fail. It needs Linux 5.3 on amd64 or
-// arm64, and no privileges. Begin with [Start] and [Call].
+// directory, so that each call can be logged, held or made to fail. It is a hook for package trace.
+// Begin with [Hook] and [Call].
 //
-// A seccomp filter selects the calls, and ptrace(2) stops the thread that makes one. The other threads go on.
-// Signals stay pending while a thread is stopped, so a call that is held does not fail with EINTR.
-//
-// Mapped memory and the calls of 32-bit programs are not seen. A traced program cannot use io_uring,
-// trace its own children, or gain privileges from a set-user-ID file.
+// Mapped memory is not seen, and the program cannot use io_uring.
 package filecall
 
 // A Handler is called for each call, which goes on once it has returned. It may block only in Hold and Run.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // programs are what the test binary does with one of these arguments. Each starts beside the directory "dir", to which
@@ -58,18 +60,22 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// trace runs cmd in a new directory, and returns its result.
-func trace(t *testing.T, cmd *exec.Cmd, handle Handler) error {
+// run runs cmd in a new directory, and returns its result.
+func run(t *testing.T, cmd *exec.Cmd, handle Handler) error {
 	t.Helper()
-	if err := Available(); err != nil {
+	if err := trace.Available(); err != nil {
 		t.Skip(err)
 	}
 	cmd.Dir = t.TempDir()
 	if err := errors.Join(os.Mkdir(cmd.Dir+"/dir", 0o700), os.Symlink("dir", cmd.Dir+"/link")); err != nil {
 		t.Fatal(err)
 	}
+	hook, err := Hook(cmd.Dir+"/link", handle)
+	if err != nil {
+		t.Fatal(err)
+	}
 	ended := make(chan error)
-	if err := Start(cmd, cmd.Dir+"/link", handle, func(err error) { ended <- err }); err != nil {
+	if err := trace.Start(cmd, func(err error) { ended <- err }, hook); err != nil {
 		return err
 	}
 	return <-ended
@@ -84,7 +90,7 @@ func TestCallsAreDecoded(t *testing.T) {
 		},
 	} {
 		var got []string
-		err := trace(t, exec.Command(os.Args[0], program), func(c *Call) {
+		err := run(t, exec.Command(os.Args[0], program), func(c *Call) {
 			r, _ := c.Run()
 			got = append(got, fmt.Sprintf("%s %s%s%s%s", c.Op, c.Args, c.Data, r.Data, r.Errno))
 		})
@@ -96,7 +102,7 @@ func TestCallsAreDecoded(t *testing.T) {
 
 func TestFailedCallHasNoEffect(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "mkdir")
-	err := trace(t, cmd, func(c *Call) { c.Fail() })
+	err := run(t, cmd, func(c *Call) { c.Fail() })
 	if _, missing := os.Stat(cmd.Dir + "/dir/a"); fmt.Sprint(err) != "exit status 5" || missing == nil {
 		t.Errorf("the program ended with %v, and stat with %v", err, missing)
 	}
@@ -104,7 +110,7 @@ func TestFailedCallHasNoEffect(t *testing.T) {
 
 func TestHeldCallLetsOtherThreadsGoOn(t *testing.T) {
 	held, done := make(chan struct{}), make(chan struct{})
-	err := trace(t, exec.Command(os.Args[0], "threads"), func(c *Call) {
+	err := run(t, exec.Command(os.Args[0], "threads"), func(c *Call) {
 		if c.Args[0] == "a" {
 			close(held)
 			c.Hold(done)
@@ -122,7 +128,7 @@ func TestHeldCallLetsOtherThreadsGoOn(t *testing.T) {
 // A shell's trap has no SA_RESTART.
 func TestHeldCallIsNotInterrupted(t *testing.T) {
 	cmd, calls := exec.Command("sh", "-c", `trap 'got=1' USR1; [ -e dir ] && [ "$got" ]`), 0
-	err := trace(t, cmd, func(c *Call) {
+	err := run(t, cmd, func(c *Call) {
 		calls++
 		for _, s := range []unix.Signal{unix.SIGUSR1, unix.SIGSTOP, unix.SIGCONT} {
 			_ = cmd.Process.Signal(s)
@@ -136,7 +142,7 @@ func TestHeldCallIsNotInterrupted(t *testing.T) {
 
 func TestHeldCallEndsWithItsProcess(t *testing.T) {
 	cmd, ran := exec.Command(os.Args[0], "mkdir"), make(chan bool, 1)
-	err := trace(t, cmd, func(c *Call) {
+	err := run(t, cmd, func(c *Call) {
 		_ = cmd.Process.Kill()
 		c.Hold(make(chan struct{}))
 		_, ok := c.Run()
@@ -148,7 +154,7 @@ func TestHeldCallEndsWithItsProcess(t *testing.T) {
 }
 
 func TestStartReportsMissingProgram(t *testing.T) {
-	if err := trace(t, exec.Command("./missing"), nil); !strings.Contains(fmt.Sprint(err), "./missing: no such file") {
+	if err := run(t, exec.Command("./missing"), nil); !strings.Contains(fmt.Sprint(err), "./missing: no such file") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/filecall"
+	"github.com/lockproof/lockproof/internal/trace"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -26,7 +27,11 @@ func (f *Files) start(cmd *exec.Cmd, ended func(error)) error {
 	if f == nil {
 		return child.Start(cmd, ended)
 	}
-	return filecall.Start(cmd, f.dir, f.serve, ended)
+	hook, err := filecall.Hook(f.dir, f.serve)
+	if err != nil {
+		return err
+	}
+	return trace.Start(cmd, ended, hook)
 }
 
 // serve logs a call, and applies the faults to it.

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/filecall"
+	"github.com/lockproof/lockproof/internal/trace"
 )
 
 func TestFilesFaultsAtCalls(t *testing.T) {
-	if err := filecall.Available(); err != nil {
+	if err := trace.Available(); err != nil {
 		t.Skip(err)
 	}
 	const whole = " delivered replied answered"

@@ -8,9 +8,9 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // An Exploration is the probing of one subject, as its workload sees it. The workload reads the
@@ -209,7 +209,7 @@ func (e *Exploration) NoteNoRequests(r *executor.Result, dir string, ownProcess 
 	why := "the lock uses no file in " + dir
 	if !ownProcess {
 		why = "the lock is not in a program of its own"
-	} else if err := filecall.Available(); err != nil {
+	} else if err := trace.Available(); err != nil {
 		why = err.Error()
 	}
 	e.NoteNotTested("faults at file calls", why+", so only chance shows a race")

@@ -12,9 +12,9 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // LiveKinds parses a value of the flag --faults, for a run of the subject on the real backend k. It
@@ -72,7 +72,7 @@ func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
 // traceable reports whether the system calls that a subject makes on files can be traced on this
 // host. Only a child process can be traced.
 func traceable(s subjects.Subject) bool {
-	return (s.Program != nil || s.Application != nil) && filecall.Available() == nil
+	return (s.Program != nil || s.Application != nil) && trace.Available() == nil
 }
 
 // tracesFiles reports whether this world traces the system calls that its clients make on the

@@ -24,10 +24,10 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/faketime"
-	"github.com/lockproof/lockproof/internal/filecall"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/trace"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 )
@@ -285,7 +285,7 @@ func TestWrongClockMeetsShortTasks(t *testing.T) {
 	t.Parallel()
 	_, noPython := exec.LookPath("python3")
 	_, noFaketime := faketime.Library()
-	if err := errors.Join(noPython, noFaketime, filecall.Available()); err != nil {
+	if err := errors.Join(noPython, noFaketime, trace.Available()); err != nil {
 		t.Skip(err)
 	}
 	program, err := filepath.Abs("testdata/sweeper.py")

@@ -1,12 +1,6 @@
 package filecall
 
-import (
-	"math"
-
-	"golang.org/x/sys/unix"
-)
-
-const auditArch = unix.AUDIT_ARCH_X86_64
+import "golang.org/x/sys/unix"
 
 // olderSignatures returns the calls that newer architectures do without.
 func olderSignatures() map[uint64]signature {
@@ -28,14 +22,5 @@ func olderSignatures() map[uint64]signature {
 		unix.SYS_LINK:      op("link", entry, entry),
 		unix.SYS_SYMLINK:   op("symlink", linkText, entry),
 		unix.SYS_READLINK:  op("readlink", entry, output),
-	}
-}
-
-// skipCall makes the call before which t is stopped return an error instead of being executed.
-func (t thread) skipCall(errno unix.Errno) {
-	var regs unix.PtraceRegs
-	if unix.PtraceGetRegs(int(t), &regs) == nil {
-		regs.Orig_rax, regs.Rax = math.MaxUint64, -uint64(errno)
-		_ = unix.PtraceSetRegs(int(t), &regs)
 	}
 }

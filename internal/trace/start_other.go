@@ -1,6 +1,6 @@
 //go:build !linux || !(amd64 || arm64)
 
-package filecall
+package trace
 
 import (
 	"errors"
@@ -11,4 +11,4 @@ import (
 func Available() error { return errors.New("tracing needs Linux on amd64 or arm64") }
 
 // Start returns the error of Available.
-func Start(*exec.Cmd, string, Handler, func(error)) error { return Available() }
+func Start(*exec.Cmd, func(error), ...Hook) error { return Available() }

@@ -1,0 +1,185 @@
+//go:build linux && (amd64 || arm64)
+
+package trace
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"runtime"
+
+	"golang.org/x/sys/unix"
+)
+
+// A tracer follows the threads of one program and its descendants. The kernel takes requests for them only from the
+// thread that has attached, so all of a tracer's work is done on that thread.
+type tracer struct {
+	hooks   []Hook
+	rules   []Rule               // of all hooks
+	threads map[int]*Thread      // by ID
+	exited  chan unix.WaitStatus // gets that of the program; has room for it
+}
+
+func newTracer(hooks []Hook) *tracer {
+	t := &tracer{hooks: hooks, threads: map[int]*Thread{}, exited: make(chan unix.WaitStatus, 1)}
+	for _, h := range hooks {
+		t.rules = append(t.rules, h.Rules...)
+	}
+	return t
+}
+
+const traceOptions = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_EXITKILL |
+	unix.PTRACE_O_TRACECLONE | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACEVFORK | unix.PTRACE_O_TRACEEXEC
+
+// run starts cmd, reports whether it could attach, and then serves it until no thread is left.
+func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := cmd.Start(); err != nil {
+		attached <- err
+		return
+	}
+	program := cmd.Process.Pid
+	if errno := (&Thread{ID: program}).control(unix.PTRACE_SEIZE, traceOptions); errno != 0 {
+		_ = cmd.Process.Kill() // it may have exited
+		_ = cmd.Wait()
+		attached <- os.NewSyscallError("ptrace", errno)
+		return
+	}
+	t.thread(program)
+	attached <- nil
+	for id, status := t.wait(); id > 0; id, status = t.wait() {
+		if status.Stopped() {
+			t.stopped(t.thread(id), status)
+			continue
+		}
+		t.forget(id)
+		if id == program {
+			t.exited <- status
+			program = 0 // a descendant may get its ID
+		}
+	}
+}
+
+// onlyTraced are the flags of wait4 that select what this thread traces. They leave all other children to their own
+// exec.Cmd.
+const onlyTraced = unix.WCLONE | unix.WNOTHREAD
+
+// wait returns the ID of the next thread that stops or exits, or a negative one if none is left.
+func (t *tracer) wait() (id int, status unix.WaitStatus) {
+	for n := 0; ; n++ {
+		idle := t.poll()
+		flags := onlyTraced
+		if idle != nil {
+			flags |= unix.WNOHANG
+		}
+		id, err := unix.Wait4(-1, &status, flags, nil)
+		switch {
+		case errors.Is(err, unix.EINTR):
+		case id != 0:
+			return id, status
+		default:
+			idle(n)
+		}
+	}
+}
+
+// poll calls Hook.Poll, and returns the function Idle of a hook that is waiting, or nil.
+func (t *tracer) poll() (idle func(int)) {
+	for _, h := range t.hooks {
+		if h.Poll != nil && h.Poll() {
+			idle = h.Idle
+		}
+	}
+	return idle
+}
+
+// Pending reports whether a thread has stopped or exited, and its tracer has yet to handle that. Only the functions
+// of a Hook may call it.
+func Pending() bool {
+	var info unix.Siginfo
+	_ = unix.Waitid(unix.P_ALL, 0, &info, onlyTraced|unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) // fails if no thread is left
+	return info.Signo != 0
+}
+
+// stopped handles each kind of stop that ptrace(2) describes.
+func (t *tracer) stopped(th *Thread, status unix.WaitStatus) {
+	const afterCall = unix.SIGTRAP | 0x80
+	event := int(status >> 16)
+	signal := status.StopSignal()
+	th.Paused = event == unix.PTRACE_EVENT_STOP && signal != unix.SIGTRAP
+	switch {
+	case th.Paused:
+		_ = th.control(unix.PTRACE_LISTEN, 0) // it stays paused until SIGCONT
+	case event == unix.PTRACE_EVENT_SECCOMP:
+		th.Continue(func() { t.enter(th) })
+	case signal == afterCall:
+		th.Continue(th.leave)
+	case event == unix.PTRACE_EVENT_EXEC:
+		th.Continue(func() { t.exec(th) })
+	case event == unix.PTRACE_EVENT_STOP: // the thread is new, or was interrupted
+		th.resume(0)
+	case event != 0: // it has created a thread or a process, which may not have stopped yet
+		t.thread(th.otherThread())
+		th.resume(0)
+	default:
+		th.resume(signal)
+	}
+}
+
+// enter applies the rule that has stopped a thread.
+func (t *tracer) enter(th *Thread) {
+	info := th.syscallInfo()
+	// The thread may have been killed, or stopped by a filter of the program's own.
+	if info.op != unix.PTRACE_SYSCALL_INFO_SECCOMP || int(info.rule) >= len(t.rules) || t.rules[info.rule].Call != info.value {
+		return
+	}
+	th.Call = Call{Number: info.value, Args: info.args, PC: info.pc, SP: info.sp}
+	t.rules[info.rule].Enter(th)
+}
+
+// exec tells the hooks that the process of th has loaded a program. If another thread than the main one has done
+// that, it has taken over the main thread's ID, and the kernel reports the end of neither.
+func (t *tracer) exec(th *Thread) {
+	if former := th.otherThread(); former != th.ID {
+		t.forget(former)
+	}
+	th.after = nil
+	for _, h := range t.hooks {
+		if h.Exec != nil {
+			h.Exec(th)
+		}
+	}
+}
+
+// thread returns the thread with the given ID, and tells the hooks if it is new.
+func (t *tracer) thread(id int) *Thread {
+	if th := t.threads[id]; th != nil {
+		return th
+	}
+	th, traced := describeThread(id)
+	if !traced { // it has ended before its creator has told us about it
+		return th
+	}
+	t.threads[id] = th
+	for _, h := range t.hooks {
+		if h.Start != nil {
+			h.Start(th)
+		}
+	}
+	return th
+}
+
+// forget tells the hooks that a thread has ended, unless they have never heard of it.
+func (t *tracer) forget(id int) {
+	th := t.threads[id]
+	if th == nil {
+		return
+	}
+	delete(t.threads, id)
+	for _, h := range t.hooks {
+		if h.Exit != nil {
+			h.Exit(th)
+		}
+	}
+}
