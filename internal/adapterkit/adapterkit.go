@@ -34,7 +34,7 @@ func Kits() []Kit {
 		{"node", "lockproof.cjs", "adapter.mjs", "", "node adapter.mjs"},
 		// The flags save CPU time and memory, since dozens of short-lived processes run at once.
 		{"java", "Lockproof.java", "Adapter.java", "javac -d classes Adapter.java Lockproof.java", "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp classes Adapter"},
-		// Unlike go build, locksim init --build lets clock faults reach the program.
+		// Unlike go build, locksim init --build also works inside a workspace of the user's.
 		{"go", "lockproof/lockproof.go", "mylock/main.go", "locksim init --out bin --build mylock", "bin/mylock"},
 	}
 }

@@ -1,17 +1,13 @@
 package live
 
 import (
-	"os/exec"
-
-	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/filecall"
-	"github.com/lockproof/lockproof/internal/trace"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
 // Files takes the place of a Proxy for a client whose lock is in a directory. Each system call of its processes on
 // that directory is a request, and its result the reply. A call can be delayed or fail with EIO, but is never lost,
-// and one that is held ends with its process. A nil *Files starts processes without tracing them.
+// and one that is held ends with its process. See [Launcher].
 type Files struct {
 	dir string
 	tap tap
@@ -20,18 +16,6 @@ type Files struct {
 // NewFiles returns the Files of a client, given the Name, Chooser, Log and Client that its proxy would have.
 func NewFiles(dir string, c ProxyConfig) *Files {
 	return &Files{dir: dir, tap: tap{name: c.Name, chooser: c.Chooser, log: c.Log, client: c.Client}}
-}
-
-// start is like child.Start.
-func (f *Files) start(cmd *exec.Cmd, ended func(error)) error {
-	if f == nil {
-		return child.Start(cmd, ended)
-	}
-	hook, err := filecall.Hook(f.dir, f.serve)
-	if err != nil {
-		return err
-	}
-	return trace.Start(cmd, ended, hook)
 }
 
 // serve logs a call, and applies the faults to it.

@@ -29,7 +29,7 @@ func TestFilesFaultsAtCalls(t *testing.T) {
 		t.Run(string(c.effect)+"/"+string(c.moment), func(t *testing.T) {
 			dir, log := t.TempDir(), newLog()
 			files := NewFiles(dir, ProxyConfig{Log: log})
-			p, err := files.StartProcess([]string{"sh", "-c", `read -r _; echo >"$0/f"`, dir})
+			p, err := Launcher{Files: files}.StartProcess([]string{"sh", "-c", `read -r _; echo >"$0/f"`, dir})
 			if err != nil {
 				t.Fatal(err)
 			}

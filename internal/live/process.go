@@ -59,17 +59,15 @@ const (
 	maxStray = 1000
 )
 
-// StartProcess starts a program, with env added to its environment. The caller must call Close or Kill.
-func StartProcess(command []string, env ...string) (*Process, error) {
-	return (*Files)(nil).StartProcess(command, env...)
-}
+// StartProcess starts a program that speaks the subject protocol. The caller must call Close or Kill.
+func StartProcess(command []string) (*Process, error) { return Launcher{}.StartProcess(command) }
 
-// StartProcess is like the function [StartProcess], and traces the program's calls.
-func (f *Files) StartProcess(command []string, env ...string) (*Process, error) {
+// StartProcess is like the function [StartProcess], with the tracing that l asks for.
+func (l Launcher) StartProcess(command []string) (*Process, error) {
 	if len(command) == 0 {
 		return nil, errors.New("live: no command")
 	}
-	p := newProcess(command, append(os.Environ(), env...))
+	p := newProcess(command, os.Environ())
 	stdin, in, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("live: %w", err)
@@ -80,7 +78,7 @@ func (f *Files) StartProcess(command []string, env ...string) (*Process, error) 
 	}
 	p.stdin, p.stdout, p.lines = in, out, protocol.NewLineReader(out)
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = stdin, stdout, &p.output, exitTimeout
-	err = p.start(f, func() {})
+	err = p.start(l, func() {})
 	_, _ = stdin.Close(), stdout.Close() // the child has its own copies
 	if err != nil {
 		return nil, errors.Join(err, in.Close(), out.Close())
@@ -98,10 +96,10 @@ func newProcess(command, env []string) *Process {
 
 // start starts the process so that none of its descendants outlives this one. Once the process has
 // exited, start's goroutine calls exited, and then closes p.done.
-func (p *Process) start(f *Files, exited func()) error {
+func (p *Process) start(l Launcher, exited func()) error {
 	guarded := make(chan struct{})
 	defer close(guarded)
-	err := f.start(p.cmd, func(err error) {
+	err := l.start(p.cmd, func(err error) {
 		<-guarded
 		p.result = err
 		exited()

@@ -22,11 +22,11 @@ var escape = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
 // goroutine. Once the program has exited, its descendants are killed, and Done is closed after the last line. The
 // caller must call Kill.
 func StartProgram(command, env []string, onLine func(string)) (*Process, error) {
-	return (*Files)(nil).StartProgram(command, env, onLine)
+	return Launcher{}.StartProgram(command, env, onLine)
 }
 
-// StartProgram is like the function [StartProgram], and traces the program's calls.
-func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Process, error) {
+// StartProgram is like the function [StartProgram], with the tracing that l asks for.
+func (l Launcher) StartProgram(command, env []string, onLine func(string)) (*Process, error) {
 	p := newProcess(command, env)
 	ours, theirs, err := child.OpenTerminal(p.cmd)
 	if err != nil {
@@ -39,7 +39,7 @@ func (f *Files) StartProgram(command, env []string, onLine func(string)) (*Proce
 		defer close(drained)
 		p.readLines(ours, onLine)
 	}()
-	err = p.start(f, func() {
+	err = p.start(l, func() {
 		for p.spares() && len(p.family.Marked()) > 0 {
 			time.Sleep(orphanPoll)
 		}

@@ -197,7 +197,7 @@ func probeSummary() *explore.Summary {
 			found("lock/any/lease-dropped", "A brief fault costs the holder its lease", dropped),
 			found("hold/stale-holder", "A holder outlives its lease", paused),
 		},
-		NotTested: []workload.NotTested{{What: "clock-ahead", Why: "libfaketime is not installed"}},
+		NotTested: []workload.NotTested{{What: "clock-ahead", Why: "this container forbids tracing"}},
 		Seen:      []string{"stuck in 1 probe, such as hold, which a recorded stall may explain"},
 		Notes:     []string{"the number of requests of wait varies"},
 	}

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// describeThread returns a new Thread, and whether the thread still has a tracer.
-func describeThread(id int) (t *Thread, traced bool) {
+// describeThread returns a new Thread, or nil if there is no traced thread with that ID.
+func describeThread(id int) *Thread {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", id)) // empty if the thread has gone
 	field := func(name string) int {
 		_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
@@ -22,7 +22,10 @@ func describeThread(id int) (t *Thread, traced bool) {
 		n, _ := strconv.Atoi(value)
 		return n
 	}
-	return &Thread{ID: id, Process: field("Tgid"), Parent: field("PPid")}, field("TracerPid") != 0
+	if field("TracerPid") == 0 {
+		return nil
+	}
+	return &Thread{ID: id, Process: field("Tgid"), Parent: field("PPid")}
 }
 
 // Hold keeps t stopped when the hook's function returns, until Continue is called.

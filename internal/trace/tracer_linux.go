@@ -40,17 +40,16 @@ func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 		return
 	}
 	program := cmd.Process.Pid
-	if errno := (&Thread{ID: program}).control(unix.PTRACE_SEIZE, traceOptions); errno != 0 {
+	if err := t.attach(program); err != nil {
 		_ = cmd.Process.Kill() // it may have exited
 		_ = cmd.Wait()
-		attached <- os.NewSyscallError("ptrace", errno)
+		attached <- err
 		return
 	}
-	t.thread(program)
 	attached <- nil
 	for id, status := t.wait(); id > 0; id, status = t.wait() {
 		if status.Stopped() {
-			t.stopped(t.thread(id), status)
+			t.stopped(id, status)
 			continue
 		}
 		t.forget(id)
@@ -59,6 +58,17 @@ func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 			program = 0 // a descendant may get its ID
 		}
 	}
+}
+
+// attach begins to trace a process.
+func (t *tracer) attach(process int) error {
+	if errno := (&Thread{ID: process}).control(unix.PTRACE_SEIZE, traceOptions); errno != 0 {
+		return os.NewSyscallError("ptrace", errno)
+	}
+	if t.thread(process) == nil {
+		return errors.New("/proc does not describe the program")
+	}
+	return nil
 }
 
 // onlyTraced are the flags of wait4 that select what this thread traces. They leave all other children to their own
@@ -103,7 +113,12 @@ func Pending() bool {
 }
 
 // stopped handles each kind of stop that ptrace(2) describes.
-func (t *tracer) stopped(th *Thread, status unix.WaitStatus) {
+func (t *tracer) stopped(id int, status unix.WaitStatus) {
+	th := t.thread(id)
+	if th == nil {
+		_ = unix.Kill(id, unix.SIGKILL) // it must not run without its hooks
+		return
+	}
 	const afterCall = unix.SIGTRAP | 0x80
 	event := int(status >> 16)
 	signal := status.StopSignal()
@@ -152,14 +167,15 @@ func (t *tracer) exec(th *Thread) {
 	}
 }
 
-// thread returns the thread with the given ID, and tells the hooks if it is new.
+// thread returns the thread with the given ID, and tells the hooks if it is new. It returns nil if /proc does not
+// describe a new thread, which may have ended before its creator has told us about it.
 func (t *tracer) thread(id int) *Thread {
 	if th := t.threads[id]; th != nil {
 		return th
 	}
-	th, traced := describeThread(id)
-	if !traced { // it has ended before its creator has told us about it
-		return th
+	th := describeThread(id)
+	if th == nil {
+		return nil
 	}
 	t.threads[id] = th
 	for _, h := range t.hooks {

@@ -29,7 +29,7 @@ runs:
     - shell: bash
       run: |
         sudo apt-get update -q
-        sudo apt-get install -q -y --no-install-recommends libfaketime pgbouncer postgresql redis-server shellcheck zookeeper
+        sudo apt-get install -q -y --no-install-recommends pgbouncer postgresql redis-server shellcheck zookeeper
     - uses: actions/cache@v5
       with:
         path: |

@@ -98,7 +98,7 @@ type Adapter[L any] struct {
 	// NeedsExpiry says that the server must remove keys that have not been written for Env.TTL.
 	NeedsExpiry bool
 	// SetWallOffset makes the library's wall clock run ahead by offset, or behind if it is negative. It
-	// must not block. With it, clock faults reach a program that locksim init --build did not compile.
+	// must not block. It is needed only where locksim cannot set a program's clock, as on macOS.
 	SetWallOffset func(offset time.Duration)
 	// Promises returns what the library promises beyond mutual exclusion, such as {"tokens": true}.
 	Promises func(Env) map[string]any

@@ -1,14 +1,18 @@
 package locksim
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faketime"
 )
 
 // buildFlags are the flags of locksim init --build.
@@ -33,12 +37,8 @@ func (f *buildFlags) build(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	patched, err := faketime.BuildGo(cmd.Context(), dir, file)
-	if err != nil {
+	if err := goBuild(cmd.Context(), dir, file); err != nil {
 		return err
-	}
-	if !patched {
-		fmt.Fprintln(cmd.ErrOrStderr(), "locksim: clock faults will not reach this program: that needs Linux, and a Go that is installed (not fetched by GOTOOLCHAIN) and not newer than locksim")
 	}
 	command := program
 	if filepath.Base(program) == program {
@@ -47,3 +47,34 @@ func (f *buildFlags) build(cmd *cobra.Command) error {
 	fmt.Fprintf(cmd.OutOrStdout(), "%s  (--subject %s)\n", program, scenario.CommandPrefix+command)
 	return nil
 }
+
+// goBuild compiles the main package in dir into file. The user's GOPROXY, GOFLAGS and the like apply.
+func goBuild(ctx context.Context, dir, file string) error {
+	build := func(env ...string) ([]byte, error) {
+		cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-o", file, ".")
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), env...)
+		cmd.WaitDelay = killGrace
+		return cmd.CombinedOutput()
+	}
+	output, err := build()
+	if err != nil && outsideWorkspace.Match(output) {
+		output, err = build("GOWORK=off")
+	}
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, exec.ErrNotFound):
+		return errors.New("no go command in PATH; install Go (https://go.dev/dl)")
+	case err != nil && len(output) > 0:
+		return fmt.Errorf("%s does not compile:\n%s", dir, output)
+	}
+	return err
+}
+
+// killGrace is how long the go command may take to exit after it is interrupted.
+const killGrace = 5 * time.Second
+
+// outsideWorkspace matches go's error for a module inside a workspace's directory that the
+// workspace does not use.
+var outsideWorkspace = regexp.MustCompile(`not one of the workspace modules|main modules? \(.*\) does not contain package`)

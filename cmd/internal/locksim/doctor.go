@@ -233,19 +233,19 @@ func printDiagnoses(w io.Writer, all []diagnosis) error {
 	return err
 }
 
-// printExtras says whether the optional programs are installed. The lines do not have the form of a
+// printExtras says whether the optional features work here. The lines do not have the form of a
 // backend's row, which scripts select by its state.
 func printExtras(ctx context.Context, w io.Writer) error {
-	library, err := faketime.Library()
-	if err != nil {
-		library = "unavailable; " + err.Error()
+	clock := "available"
+	if err := faketime.Available(); err != nil {
+		clock = "unavailable; " + err.Error()
 	}
 	full, err := lookup.FindFull(ctx)
 	if err != nil {
 		full = "they need " + err.Error()
 	}
 	_, err = fmt.Fprintf(w, "\nClock faults in programs and servers:\n%s\n"+
-		"Built-in locks on servers other than NATS, lib: subjects, and Docker:\n%s\n", indented(library), indented(full))
+		"Built-in locks on servers other than NATS, lib: subjects, and Docker:\n%s\n", indented(clock), indented(full))
 	return err
 }
 

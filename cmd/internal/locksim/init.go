@@ -30,8 +30,7 @@ the kit that it uses. Both need only the language's standard library. Replace
 the lock with yours at the four places marked EDIT. No file is overwritten.
 
 With --build it compiles the main package in DIR, for --subject exec:./NAME.
-Unlike the output of go build, the program has a wall clock that faults can
-offset.`,
+It is like go build, but also works in a workspace that does not use DIR.`,
 		Example: `  locksim init python
   locksim init java test/lock
   locksim init --build ./mylock --out bin`,

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/models"
@@ -30,10 +29,6 @@ func librarySubject(ctx context.Context, name, backend string) (subjects.Subject
 		return s, err
 	}
 	s.ValidateSettings, s.DescribeSettings = l.ValidateSettings, l.DescribeSettings
-	// This applies unless the adapter offsets the clock itself. The default error advises a rebuild.
-	s.Program.WallClockErr = func() error {
-		return faketime.Unsupportedf("the wall clock of %s cannot be offset", name)
-	}
 	return s, nil
 }
 

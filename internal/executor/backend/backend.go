@@ -98,9 +98,8 @@ type Options struct {
 	// to connect times out after twice this interval. Zero means 500 ms.
 	PingEvery time.Duration
 	// ClockFaults asks for a server whose wall clock can be set with Faults.Clock. The server is
-	// then started with libfaketime, a C library that changes the time that a process sees, and
-	// runs more slowly. If the clock cannot be set on this host, Open still succeeds, and
-	// Faults.Clock returns an error.
+	// then traced, and runs more slowly. If the clock cannot be set on this host, Open still succeeds,
+	// and Faults.Clock returns an error.
 	ClockFaults bool
 }
 
@@ -165,12 +164,11 @@ type Faults struct {
 	// Lag delays the writes on their way from the store's primary server to a secondary, which
 	// stays connected. The argument d is the delay, and 0 removes the delay.
 	Lag func(d time.Duration) error
-	// Clock sets the offset of the server's wall clock from the host's, and asks the server for its
-	// time to confirm the change. Clock works only if Options.ClockFaults was set, and if Kind.Open
-	// started the server instead of finding one that was already running.
+	// Clock sets the offset of the server's wall clock from the host's. It works only if
+	// Options.ClockFaults was set, and if Kind.Open started the server instead of finding one that
+	// was already running.
 	//
-	// If the clock cannot be set on this host, the error says how to make that possible, and wraps
-	// errors.ErrUnsupported.
+	// If the clock cannot be set on this host, the error says why, and wraps errors.ErrUnsupported.
 	Clock func(offset time.Duration) error
 }
 

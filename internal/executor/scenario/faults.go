@@ -82,8 +82,8 @@ func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 		return nil
 	case wall && p.WallClockErr != nil:
 		// The program cannot set its wall clock. But Lockproof may be able to offset that clock from
-		// outside, by loading the C library libfaketime into the program. The function p.WallClockErr
-		// returns nil if that works, and otherwise the reason why not.
+		// outside; see package faketime. The function p.WallClockErr returns
+		// nil if that works, and otherwise the reason why not.
 		return p.WallClockErr()
 	}
 	return fmt.Errorf("%w unless the program has the ability %q", errors.ErrUnsupported, protocol.CanSetClock)

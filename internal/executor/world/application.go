@@ -9,7 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
@@ -36,21 +35,20 @@ type Host interface {
 }
 
 // Start implements Host.
-func (in *incarnation) Start(command, env []string, onLine func(string)) (*live.Process, error) {
+func (in *incarnation) Start(command, env []string, onLine func(string)) (_ *live.Process, err error) {
 	p := &in.slot.program
+	launcher := live.Launcher{Files: in.slot.files}
 	if p.fakeClock {
-		clockEnv, err := p.fakeClockEnv()
-		if err != nil {
-			return nil, faketime.Unsupportedf("%v", err)
+		if launcher.Clock, err = p.wallClock(); err != nil {
+			return nil, err
 		}
-		env = slices.Concat(env, clockEnv)
 	}
 	// Take the mutex before the process starts. The very first request of the process may fire a
 	// fault, such as a pause, that sends a signal to p.process. The mutex makes that fault wait
 	// until p.process has been set below.
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	process, err := in.slot.files.StartProgram(command, env, onLine)
+	process, err := launcher.StartProgram(command, env, onLine)
 	if err != nil {
 		return nil, err
 	}
@@ -120,10 +118,8 @@ func (p *programState) checkReplica(f fault.Fault) error {
 		return faultinfo.UnsupportedError("the children of a program can be tracked only on Linux")
 	case f.Effect == fault.ClockRate:
 		return faultinfo.UnsupportedError("only the wall clock of an application can be set")
-	case faultinfo.Impact(f) == faulttable.Skews && p.wall != nil && p.process != nil:
-		// A fault of the wall clock works only if the running process reads the time through
-		// libfaketime.
-		return p.wall.Reaches(p.process.PID(), p.process.Group()...)
+	case faultinfo.Impact(f) == faulttable.Skews && p.wall != nil:
+		return p.wall.Err()
 	}
 	return nil
 }

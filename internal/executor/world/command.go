@@ -32,7 +32,7 @@ import (
 //   - Can the program's wall clock be offset?
 func Command(ctx context.Context, name string, command ...string) (subjects.Subject, error) {
 	defaults := scenario.Scenario{}.WithDefaults().Settings(0)
-	first, err := describeProgram(ctx, command, defaults, nil, nil)
+	first, err := describeProgram(ctx, command, defaults, nil)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -47,7 +47,7 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 		defer mu.Unlock()
 		p, ok := known[s]
 		if !ok {
-			d, err := describeProgram(context.WithoutCancel(ctx), command, s, nil, nil)
+			d, err := describeProgram(context.WithoutCancel(ctx), command, s, nil)
 			failed = cmp.Or(failed, err)
 			p = d.Promises
 			known[s] = p
@@ -74,29 +74,10 @@ func Command(ctx context.Context, name string, command ...string) (subjects.Subj
 // starved of CPU time. On an overloaded host it might therefore never expire.
 const describeTimeout = 2 * time.Minute
 
-// An inspectedProcess is a program.Transport with a hook. Its method Close first calls the hook,
-// which can examine the process while the process is still running.
-type inspectedProcess struct {
-	*stall.Process
-	// inspect is called with the process. It may be nil.
-	inspect func(*live.Process)
-}
-
-// Close implements program.Transport.
-func (p inspectedProcess) Close() {
-	if p.inspect != nil {
-		p.inspect(p.Process.Process)
-	}
-	p.Process.Close()
-}
-
 // describeProgram starts a program, asks it to describe its lock for the settings s, and makes it
-// exit. env has additional environment variables. If the function "inspect" is not nil, it is
-// called with the process before the program is told to exit.
-func describeProgram(
-	ctx context.Context, command []string, s subject.Settings, env []string, inspect func(*live.Process),
-) (program.Description, error) {
-	p, err := live.StartProcess(command, env...)
+// exit. If the clock is nil, the program has the host's.
+func describeProgram(ctx context.Context, command []string, s subject.Settings, clock *faketime.Clock) (program.Description, error) {
+	p, err := live.Launcher{Clock: clock}.StartProcess(command)
 	if err != nil {
 		return program.Description{}, err
 	}
@@ -106,37 +87,31 @@ func describeProgram(
 		fmt.Errorf("the program did not answer %q within %s", protocol.Describe, describeTimeout))
 	defer cancel()
 	rt := live.NewRuntime(live.NewClock(stalls.Now, live.ClockConfig{}))
-	return program.Describe(ctx, rt, inspectedProcess{stalls.Watch(p), inspect}, s)
+	return program.Describe(ctx, rt, stalls.Watch(p), s)
 }
 
 // verifyClock returns nil if the wall clock of a program can be offset, and otherwise an error that
-// says why not. The offset comes from libfaketime, a library that is loaded into a process to
-// change the time that the process reads. That does not work for every program, so verifyClock
-// starts the program once with an offset clock.
-//
-// If the program's description includes a reading of its wall clock, that reading must show the
-// offset. If there is no reading, verifyClock instead checks with faketime.Clock.Reaches that all
-// of the program's processes use libfaketime.
-func verifyClock(ctx context.Context, command []string, s subject.Settings) (err error) {
+// says why not. It starts the program once with an offset clock. If the program's description includes
+// a reading of its wall clock, that reading must show the offset. It does not if the command only talks
+// to the real program, as "docker run" and "ssh" do.
+func verifyClock(ctx context.Context, command []string, s subject.Settings) error {
 	clock, err := faketime.New()
 	if err != nil {
-		return faketime.Unsupportedf("%v", err)
+		return err
 	}
-	defer func() { err = cmp.Or(err, clock.Close()) }()
 	if err := clock.Set(faketime.TrialOffset); err != nil {
 		return err
 	}
-	var inspectErr error
 	from := time.Now()
-	d, err := describeProgram(ctx, command, s, clock.Env(), func(p *live.Process) { inspectErr = clock.Reaches(p.PID(), p.Group()...) })
+	d, err := describeProgram(ctx, command, s, clock)
 	switch {
 	case err != nil:
 		return faketime.Unsupportedf("with an offset wall clock, %v", err)
-	case d.Wall.IsZero():
-		return inspectErr
-	case faketime.Shows(d.Wall, faketime.TrialOffset, from, time.Now()):
-		return nil
+	case clock.Err() != nil:
+		return clock.Err()
+	case !d.Wall.IsZero() && !faketime.Shows(d.Wall, faketime.TrialOffset, from, time.Now()):
+		return faketime.Unsupportedf("wall_ns in the program's description ignores an offset; " +
+			"it must be the wall clock, read by the command's own process or by one that it starts")
 	}
-	return cmp.Or(inspectErr, faketime.Unsupportedf(
-		"wall_ns in the program's description ignores libfaketime; it must be the wall clock, read on this host"))
+	return nil
 }

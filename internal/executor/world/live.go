@@ -412,11 +412,8 @@ func (l *Live) Close() error {
 		for _, p := range s.proxies {
 			err = cmp.Or(err, p.ProtocolError())
 		}
-		// Close the program's fake wall clock, unless the process is shared. The pool closes the
-		// clock of a shared process.
-		if s.pool == nil {
-			err = errors.Join(err, s.program.closeClock())
-		}
+		// Likewise, a fault of the wall clock may not have reached every process.
+		err = cmp.Or(err, s.program.wallError())
 	}
 	// A shared process outlives this world, and a library in it may keep reconnecting to this
 	// world's proxies. If the proxies closed now, a proxy of another world could be given one of

@@ -84,11 +84,11 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 	if in.slot.pool != nil {
 		return in.join(env)
 	}
-	clockEnv, err := in.slot.program.clockEnv()
+	clock, err := in.slot.program.adapterClock()
 	if err != nil {
 		return nil, err
 	}
-	process, err := in.slot.files.StartProcess(described.Command, clockEnv...)
+	process, err := live.Launcher{Files: in.slot.files, Clock: clock}.StartProcess(described.Command)
 	if err != nil {
 		return nil, err
 	}

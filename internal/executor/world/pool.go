@@ -54,8 +54,7 @@ type sharedProcess struct {
 	// shared carries the messages of all the clients over the process's input and output.
 	shared *live.Shared
 	lane   lane
-	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
-	// under libfaketime.
+	// wall is the process's wall clock. It is nil if the process has the host's.
 	wall *faketime.Clock
 	// The field "stalls" measures the times in which the operating system did not run the process.
 	stalls *stall.Monitor
@@ -163,29 +162,19 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 func (p *pool) start(l *Live, lane lane) (_ *sharedProcess, err error) {
 	h := &sharedProcess{lane: lane}
 	program := l.Subject.ForClient(lane.client).Program
-	var env []string
 	if lane.fakeClock && !program.SetsWallClock() {
 		if h.wall, err = faketime.New(); err != nil {
 			return nil, err
 		}
-		env = h.wall.Env()
 	}
-	process, err := live.StartProcess(program.Command, env...)
+	process, err := live.Launcher{Clock: h.wall}.StartProcess(program.Command)
 	if err != nil {
-		h.closeClock()
 		return nil, err
 	}
 	h.stalls = stall.New(time.Now())
 	h.Process = h.stalls.Watch(process)
 	h.shared = live.Share(process)
 	return h, nil
-}
-
-// closeClock removes the files of the process's libfaketime clock, if it has such a clock.
-func (h *sharedProcess) closeClock() {
-	if h.wall != nil {
-		_ = h.wall.Close() // a failure only leaves temporary files behind
-	}
 }
 
 // retire removes from p.hosts each process for which the function selected returns true, so that
@@ -210,7 +199,6 @@ func (p *pool) endIfUnused(h *sharedProcess) {
 	p.running.Go(func() {
 		h.Kill()
 		h.stalls.Close()
-		h.closeClock()
 		for _, l := range h.runs {
 			l.hosted.Done()
 		}

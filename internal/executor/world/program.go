@@ -3,8 +3,6 @@ package world
 // This file applies pauses and clock faults to a client that runs in a child process.
 
 import (
-	"cmp"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -25,9 +23,8 @@ type programState struct {
 	// "described" has the command and the capabilities of the client's program. It is nil if the
 	// subject is not a program.
 	described *subjects.Program
-	// fakeClock is set if a fault may offset the client's wall clock. A process's wall clock is
-	// offset through libfaketime, a library that must be loaded when the process starts. So
-	// fakeClock must be set before the client starts a process.
+	// fakeClock is set if a fault may offset the client's wall clock. A process can get a clock of
+	// its own only when it starts. So fakeClock must be set before the client starts a process.
 	fakeClock bool
 	// The field "lane" is the key by which a shared process is chosen for the client's next
 	// incarnation. Only clients with equal keys share a process; see pool.go. The field has no
@@ -53,11 +50,8 @@ type programState struct {
 	stopped []*live.Process
 	// skew is the sum of the clock faults in effect.
 	skew protocol.ClockSkew
-	// wall sets the process's wall clock through libfaketime. It is nil if the process does not run
-	// under libfaketime.
+	// wall is the wall clock of the client's processes. It is nil if they have the host's.
 	wall *faketime.Clock
-	// wallErr is the first error from setting the libfaketime clock. closeClock reports it.
-	wallErr error
 }
 
 // ownProcess returns the client's latest process, or nil if none has been started.
@@ -112,8 +106,8 @@ func (p *programState) resume() {
 
 // clockError says whether a fault can offset the wall clock of the client's program. It returns nil
 // if so, and otherwise an error that gives the reason and wraps errors.ErrUnsupported. The first
-// call for a subject may start an extra process of the program, to test whether libfaketime works
-// for it.
+// call for a subject may start an extra process of the program, to test whether an offset
+// reaches it.
 func (p *programState) clockError() error {
 	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
 		return err
@@ -124,42 +118,37 @@ func (p *programState) clockError() error {
 	return nil
 }
 
-// clockEnv returns the environment variables that make the client's next process run under
-// libfaketime. It returns nil if the client needs no settable wall clock, if the program can offset
-// its clock by itself, or if libfaketime does not work for the program.
-func (p *programState) clockEnv() ([]string, error) {
+// adapterClock returns the wall clock for the next process of an adapter. It returns nil if the
+// client needs no settable wall clock, if the program can offset its clock by itself, or if an offset
+// would not reach the program.
+func (p *programState) adapterClock() (*faketime.Clock, error) {
 	if !p.fakeClock || p.described.SetsWallClock() || p.clockError() != nil {
 		return nil, nil
 	}
-	return p.fakeClockEnv()
+	return p.wallClock()
 }
 
-// fakeClockEnv returns the environment variables that make a process read the client's libfaketime
-// clock. It creates that clock on the first call, and sets it to the offset that is in effect.
-func (p *programState) fakeClockEnv() ([]string, error) {
+// wallClock returns p.wall, with the offset that is in effect. It creates the clock on the first
+// call. The error wraps errors.ErrUnsupported.
+func (p *programState) wallClock() (_ *faketime.Clock, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.wall == nil {
-		wall, err := faketime.New()
-		if err != nil {
+		if p.wall, err = faketime.New(); err != nil {
 			return nil, err
 		}
-		p.wall = wall
 	}
-	return p.wall.Env(), p.wall.Set(time.Duration(p.skew.Wall))
+	return p.wall, p.wall.Set(time.Duration(p.skew.Wall))
 }
 
-// closeClock removes the client's libfaketime clock, if there is one. Its error includes any
-// earlier failure to apply a fault to that clock.
-func (p *programState) closeClock() error {
+// wallError returns an error if some process of the client has not followed p.wall.
+func (p *programState) wallError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wall := p.wall
-	p.wall = nil
-	if wall == nil {
+	if p.wall == nil {
 		return nil
 	}
-	return errors.Join(p.wallErr, wall.Close())
+	return p.wall.Err()
 }
 
 // AddRate implements live.ClockFaults. It makes the client's clock run faster by ppm parts per
@@ -182,7 +171,7 @@ func (p *programState) addSkew(by protocol.ClockSkew) {
 // applySkew sets the clock of the client's latest process to p.skew. p.mu must be held.
 func (p *programState) applySkew() {
 	if p.wall != nil {
-		p.wallErr = cmp.Or(p.wallErr, p.wall.Set(time.Duration(p.skew.Wall)))
+		_ = p.wall.Set(time.Duration(p.skew.Wall)) // wallError reports a failure
 	}
 	if p.client != nil {
 		// SetClock does nothing if the program cannot set its own clock.

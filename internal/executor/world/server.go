@@ -56,11 +56,11 @@ func OpenServer(ctx context.Context, subject subjects.Subject, s scenario.Scenar
 		Namespace: fmt.Sprintf("lockproof-%016x", lock.SystemRuntime{}.Uint64()),
 		PingEvery: s.TTL.D() / 2,
 	}
-	// A server whose clock can be set is slower, so ask for one only if two conditions hold. The
-	// run must be a probe, because a random run never sets the server's clock. And the subject must
-	// open its own connections (RealServer), because a lock that uses a Store never depends on the
-	// server's clock.
-	o.ClockFaults = s.Kind.IsProbe() && subject.RealServer
+	// A server whose clock can be set starts twice and is traced, so ask for one only if two conditions
+	// hold. The server must be for the probes that disturb it, which have a server to themselves. And
+	// the subject must open its own connections (RealServer), because a lock that uses a Store never
+	// depends on the server's clock.
+	o.ClockFaults = s.Probe != nil && s.Probe.Fault.Target == fault.Store && subject.RealServer
 	// Each probe of an application has a server of its own, which needs a settable clock only if
 	// the probe's fault sets that clock.
 	if subject.Application != nil {

@@ -74,7 +74,7 @@ type Config struct {
 	OnRequest func()
 	// Skewed lists the clients whose wall clock may be offset by a fault that is not in the
 	// scenario's plan. The world must know these clients in advance, because a program's wall clock
-	// can be offset only if the program was started with the library libfaketime.
+	// can be offset only if the program was started with a clock of its own.
 	Skewed []int
 }
 

@@ -38,6 +38,6 @@
     <testcase name="release/2/delay-request" classname="lockproof.exec:python3 mylock_py.redis.probes" time="0.000">
       <skipped message="violation"></skipped>
     </testcase>
-    <system-out>3 findings in 8 probes; 1 warning, 1 limitation, 1 not reached; A late release removes the next holder&#39;s lock&#xA;seen: stuck in 1 probe, such as hold, which a recorded stall may explain&#xA;the number of requests of wait varies&#xA;not tested: clock-ahead: libfaketime is not installed</system-out>
+    <system-out>3 findings in 8 probes; 1 warning, 1 limitation, 1 not reached; A late release removes the next holder&#39;s lock&#xA;seen: stuck in 1 probe, such as hold, which a recorded stall may explain&#xA;the number of requests of wait varies&#xA;not tested: clock-ahead: this container forbids tracing</system-out>
   </testsuite>
 </testsuites>

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/faketime"
 )
 
 // childGrace is how long a child's output may still be read after it has exited.
@@ -26,9 +27,9 @@ type childProcess struct {
 	err   error         // the result of Wait; valid once done is closed
 }
 
-// startChild sets the standard streams of cmd and starts it. The goroutine that waits for it
-// exits with the process.
-func startChild(cmd *exec.Cmd) (*childProcess, error) {
+// startChild sets the standard streams of cmd and starts it with the given clock, or with the host's
+// if that is nil. The goroutine that waits for it exits with the process.
+func startChild(cmd *exec.Cmd, clock *faketime.Clock) (*childProcess, error) {
 	c := &childProcess{cmd: cmd, out: &child.Tail{}, done: make(chan struct{})}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -36,7 +37,7 @@ func startChild(cmd *exec.Cmd) (*childProcess, error) {
 	}
 	c.stdin = stdin
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = c.out, c.out, childGrace
-	if err := child.Start(cmd, func(err error) {
+	if err := clock.Start(cmd, func(err error) {
 		c.err = err
 		close(c.done)
 	}); err != nil {
@@ -47,7 +48,7 @@ func startChild(cmd *exec.Cmd) (*childProcess, error) {
 
 // runChild runs cmd until it exits or ctx is done. If it fails, the error has its last output.
 func runChild(ctx context.Context, cmd *exec.Cmd) error {
-	c, err := startChild(cmd)
+	c, err := startChild(cmd, nil)
 	if err != nil {
 		return err
 	}

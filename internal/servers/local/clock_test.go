@@ -13,8 +13,8 @@ import (
 func startClockTest(t *testing.T) *Process {
 	t.Helper()
 	require.Enabled(t, "redis")
-	if _, err := faketime.Library(); err != nil {
-		t.Skip("needs libfaketime: ", err)
+	if err := faketime.Available(); err != nil {
+		t.Skip(err)
 	}
 	r, err := Redis.Start(t.Context())
 	require.Available(t, "redis", err)

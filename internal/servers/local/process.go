@@ -53,7 +53,7 @@ type Process struct {
 	quit   os.Signal // requests a graceful shutdown
 	// abort ends the server without saving its data, for Stop. It is nil if quit is as quick.
 	abort os.Signal
-	// now asks the server at address for its wall clock. It is nil if the clock cannot be set.
+	// now asks the server at address for its wall clock. It is nil if the server cannot tell.
 	now func(ctx context.Context, address string) (time.Time, error)
 
 	// The first start fixes these.
@@ -158,10 +158,7 @@ func (p *Process) launch(ctx context.Context, port int) error {
 		return err
 	}
 	cmd.Args = append(cmd.Args, p.options...)
-	if p.clock != nil {
-		cmd.Env = append(cmd.Environ(), p.clock.Env(libc)...)
-	}
-	local, err := startChild(cmd)
+	local, err := startChild(cmd, p.clock)
 	if err != nil {
 		return err
 	}
@@ -234,7 +231,7 @@ func (p *Process) Stop() error {
 	}
 	p.sockets = nil
 	p.ports.release()
-	err := errors.Join(p.closeClock(), p.dir.Remove())
+	err := p.dir.Remove()
 	if p.scratch != nil {
 		err = errors.Join(err, p.scratch.Remove())
 	}

@@ -30,7 +30,7 @@ var names = []string{
 	"nats", "nats-cluster", "none", "pgbouncer", "postgres", "redis", "redis-quorum", "redis-replica", "s3",
 	"zookeeper",
 	// Not servers, but tests are skipped without them too:
-	"java", "libfaketime", "node", "python",
+	"java", "node", "python",
 }
 
 // Validate returns an error if LOCKPROOF_REQUIRE has a name that is neither a server nor a backend.

@@ -13,7 +13,7 @@ import (
 )
 
 func TestServerClock(t *testing.T) {
-	for _, name := range []string{"redis", "redis-quorum", "postgres"} {
+	for _, name := range []string{"redis", "redis-quorum", "postgres", "etcd"} {
 		t.Run(name, func(t *testing.T) {
 			k, err := backend.Find(sdk.All(), name)
 			if err != nil {
@@ -36,10 +36,10 @@ func TestServerClock(t *testing.T) {
 			} else if external {
 				return
 			}
-			if _, err := faketime.Library(); err != nil && !require.Required("libfaketime") {
+			if err := faketime.Available(); err != nil {
 				t.Skip(err)
 			}
-			// Clock asks the server for its time.
+			// Clock asks Redis and PostgreSQL for their time.
 			set := func(offset time.Duration) func() error { return func() error { return faults.Clock(offset) } }
 			for i, step := range []func() error{set(time.Hour), faults.Stop, faults.Start, set(-time.Hour), set(1500 * time.Millisecond), set(0)} {
 				if err := step(); err != nil {

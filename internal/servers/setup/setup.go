@@ -88,7 +88,7 @@ func Faults(ctx context.Context, o backend.Options, p *local.Process) (backend.F
 		return backend.Faults{}, nil
 	}
 	faults := backend.Faults{Stop: p.Shutdown, Start: func() error { return p.Start(context.Background()) }}
-	if !o.ClockFaults || !p.HasClock() {
+	if !o.ClockFaults {
 		return faults, nil
 	}
 	err := p.FakeClock(ctx)

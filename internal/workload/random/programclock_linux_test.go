@@ -26,14 +26,14 @@ func wallClockProgram(t *testing.T, args ...string) []string {
 	t.Helper()
 	takesRealTime(t)
 	_, pythonErr := exec.LookPath("python3")
-	if _, err := faketime.Library(); err != nil || pythonErr != nil {
-		t.Skip(errors.Join(err, pythonErr))
+	if err := errors.Join(faketime.Available(), pythonErr); err != nil {
+		t.Skip(err)
 	}
 	monotonic, _ := protocol.Monotonic()
 	return append([]string{"python3", "testdata/wallclock.py", strconv.FormatInt(time.Now().UnixNano()-int64(monotonic), 10)}, args...)
 }
 
-// A jump reaches the client's next process too, and the other client runs without libfaketime.
+// A jump reaches the client's next process too, and the other client runs without a tracer.
 func TestProgramClockJump(t *testing.T) {
 	reports := t.TempDir()
 	t.Setenv("REPORTS", reports)
@@ -65,12 +65,11 @@ func TestProgramClockVerification(t *testing.T) {
 		wrapper, report []string
 		want            string
 	}{
-		{"inspected", nil, nil, ""},
+		{"not reported", nil, nil, ""},
 		{"reported", nil, []string{"now"}, ""},
 		{"reported wrong", nil, []string{"1"}, "wall_ns"},
-		{"not preloaded", []string{"env", "-u", "LD_PRELOAD"}, nil, "does not load libfaketime"},
-		{"not preloaded, reported", []string{"env", "-u", "LD_PRELOAD"}, []string{"now"}, "does not load libfaketime"},
-		{"Go", []string{os.Args[0]}, nil, "locksim init --build"},
+		{"without an environment", []string{"env", "-i", "PATH=" + os.Getenv("PATH")}, []string{"now"}, ""},
+		{"Go", []string{os.Args[0]}, nil, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			subject, err := world.Command(t.Context(), "wall", append(test.wrapper, wallClockProgram(t, test.report...)...)...)

@@ -101,12 +101,12 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) 
 			return err
 		},
 	})
-	// To give a replica a wrong clock, its process is started with the library libfaketime preloaded,
-	// and some applications do not run that way. The failure looks like a set-up error. But the
-	// user's command cannot be to blame, because it has worked in the first run, without libfaketime.
-	// So report that the probe is unsupported.
+	// To give a replica a wrong clock, its process is traced, and some applications do not run that way,
+	// such as one that is started with sudo. The failure looks like a set-up error. But the user's
+	// command cannot be to blame, because it has worked in the first run, without a tracer. So report
+	// that the probe is unsupported.
 	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
-		err = faketime.Unsupportedf("the program does not run under libfaketime")
+		err = faketime.Unsupportedf("the program does not run under a tracer")
 	}
 	return r, errors.Join(err, lab.Close(), dir.Remove())
 }

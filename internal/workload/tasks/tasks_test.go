@@ -27,7 +27,6 @@ import (
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/trace"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/apptest"
 )
@@ -284,8 +283,7 @@ func TestWrongClockMeetsShortTasks(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	_, noPython := exec.LookPath("python3")
-	_, noFaketime := faketime.Library()
-	if err := errors.Join(noPython, noFaketime, trace.Available()); err != nil {
+	if err := errors.Join(noPython, faketime.Available()); err != nil {
 		t.Skip(err)
 	}
 	program, err := filepath.Abs("testdata/sweeper.py")

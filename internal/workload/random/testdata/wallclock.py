@@ -20,7 +20,8 @@ for line in sys.stdin:
         path = os.path.join(os.environ["REPORTS"], str(request.get("client", 0)))
     if request["type"] == "acquire":
         hours = round((time.time_ns() - time.monotonic_ns() - int(sys.argv[1])) / 3600e9)
-        clock = "fake" if "FAKETIME_TIMESTAMP_FILE" in os.environ else "host"
+        with open("/proc/self/status") as status:
+            clock = "host" if "TracerPid:\t0" in status.read() else "fake"
         with open(path, "a") as report:
             print(f"{clock}{hours:+}h", file=report)
     print(json.dumps(response), flush=True)
