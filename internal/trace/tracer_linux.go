@@ -47,15 +47,17 @@ func (t *tracer) run(cmd *exec.Cmd, attached chan<- error) {
 		return
 	}
 	attached <- nil
-	for id, status := t.wait(); id > 0; id, status = t.wait() {
-		if status.Stopped() {
-			t.stopped(id, status)
-			continue
-		}
-		t.forget(id)
-		if id == program {
-			t.exited <- status
-			program = 0 // a descendant may get its ID
+	for events := t.wait(); len(events) > 0; events = t.wait() {
+		for _, e := range events {
+			if e.status.Stopped() {
+				t.stopped(e.id, e.status)
+				continue
+			}
+			t.forget(e.id)
+			if e.id == program {
+				t.exited <- e.status
+				program = 0 // a descendant may get its ID
+			}
 		}
 	}
 }
@@ -75,21 +77,33 @@ func (t *tracer) attach(process int) error {
 // exec.Cmd.
 const onlyTraced = unix.WCLONE | unix.WNOTHREAD
 
-// wait returns the ID of the next thread that stops or exits, or a negative one if none is left.
-func (t *tracer) wait() (id int, status unix.WaitStatus) {
-	for n := 0; ; n++ {
-		idle := t.poll()
+// An event is the stop or the exit of a thread.
+type event struct {
+	id     int
+	status unix.WaitStatus
+}
+
+// wait waits for an event, and returns all that there are, or none if no thread is left. The kernel reports threads in
+// a fixed order. If each event were handled at once, a few busy threads could keep the others stopped.
+func (t *tracer) wait() (events []event) {
+	idle := t.poll()
+	for n := 0; ; {
 		flags := onlyTraced
-		if idle != nil {
+		if idle != nil || len(events) > 0 {
 			flags |= unix.WNOHANG
 		}
+		var status unix.WaitStatus
 		id, err := unix.Wait4(-1, &status, flags, nil)
 		switch {
 		case errors.Is(err, unix.EINTR):
-		case id != 0:
-			return id, status
+		case id > 0:
+			events = append(events, event{id, status})
+		case err != nil || len(events) > 0:
+			return events
 		default:
 			idle(n)
+			n++
+			idle = t.poll()
 		}
 	}
 }
@@ -120,21 +134,21 @@ func (t *tracer) stopped(id int, status unix.WaitStatus) {
 		return
 	}
 	const afterCall = unix.SIGTRAP | 0x80
-	event := int(status >> 16)
+	kind := int(status >> 16)
 	signal := status.StopSignal()
-	th.Paused = event == unix.PTRACE_EVENT_STOP && signal != unix.SIGTRAP
+	th.Paused = kind == unix.PTRACE_EVENT_STOP && signal != unix.SIGTRAP
 	switch {
 	case th.Paused:
 		_ = th.control(unix.PTRACE_LISTEN, 0) // it stays paused until SIGCONT
-	case event == unix.PTRACE_EVENT_SECCOMP:
+	case kind == unix.PTRACE_EVENT_SECCOMP:
 		th.Continue(func() { t.enter(th) })
 	case signal == afterCall:
 		th.Continue(th.leave)
-	case event == unix.PTRACE_EVENT_EXEC:
+	case kind == unix.PTRACE_EVENT_EXEC:
 		th.Continue(func() { t.exec(th) })
-	case event == unix.PTRACE_EVENT_STOP: // the thread is new, or was interrupted
+	case kind == unix.PTRACE_EVENT_STOP: // the thread is new, or was interrupted
 		th.resume(0)
-	case event != 0: // it has created a thread or a process, which may not have stopped yet
+	case kind != 0: // it has created a thread or a process, which may not have stopped yet
 		t.thread(th.otherThread())
 		th.resume(0)
 	default:
