@@ -63,6 +63,9 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		// Whichever reply was late, the victim is then a leader that cannot renew. A leader that never
 		// stops fails all of these probes, and must get only one finding.
 		m.Call = Leader
+	case p.Reaction == slowLeader:
+		// Whichever clock was wrong, the harm may come from the leader's slow network alone.
+		m.Call = Leader
 	case f.Target == fault.Store:
 		// A fault of the server hits the leader too, and mostly shows the same bugs as a partition of the
 		// leader. So blame the step Leader, which lets Grouping list both under one finding.
@@ -183,6 +186,9 @@ func causeOf(p script.Probe, c history.Contract) string {
 	}
 	if p.Reaction == replica.Terminated {
 		cause = faultinfo.Noun(fault.Fault{Effect: fault.Terminate}) + " during " + cause
+	}
+	if p.Reaction == slowLeader {
+		cause += ", with a slow leader,"
 	}
 	return strings.ToUpper(cause[:1]) + cause[1:]
 }

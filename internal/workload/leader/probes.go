@@ -96,6 +96,9 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	if info.Impact == faulttable.Pauses {
 		add(0, fault.Trigger{}, replica.Terminated)
 	}
+	if takesLockByClock(f, step) {
+		add(0, fault.Trigger{}, slowLeader)
+	}
 	// Add the probes in which the fault hits requests. AllRequests gets probes only if the victim
 	// sends both LockRequests and WorkRequests. Otherwise it would select the same requests as one of
 	// those classes.
@@ -117,6 +120,21 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 		}
 	}
 	return probes
+}
+
+// slowLeader is the reaction in which the leader has a slow network while a clock is wrong.
+//
+// If a lock compares the wall clocks of two hosts, a wrong clock lets a standby take it from a healthy
+// leader. But that leader learns of it at its next renewal, and the two may not both have worked by then.
+// With a slow network, the news comes late enough to show them. The delay alone is harmless: it is that
+// of the probes of fault.Latency.
+const slowLeader script.Reaction = "slow-leader"
+
+// takesLockByClock reports whether the fault f, in the given step, puts a standby's wall clock ahead of
+// the leader's.
+func takesLockByClock(f fault.Fault, step string) bool {
+	skews := faulttable.Describe(f.Effect).Impact == faulttable.Skews && f.Effect != fault.ClockRate
+	return skews && (step == Standby) == (f.Amount > 0)
 }
 
 // StartProbes returns the probes of the step Starting. Each element of the parameter "requests" aims

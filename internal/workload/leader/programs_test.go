@@ -65,6 +65,9 @@ var electors = map[string]func(address, lock string){
 	"hangs":           elector{take: "SET", trusts: apptest.Lease / 2, hangs: 5 * apptest.Lease}.run,
 	"chatty":          chatty,
 
+	"stale-by-wall":      breaksStale(wallClock),
+	"stale-by-monotonic": breaksStale(time.Now),
+
 	"patient":               patient{take: "SET"}.run,
 	"late-grant":            patient{take: "SET", fromReply: "SET"}.run,
 	"late-renewal-unstated": patient{take: "TAKE", fromReply: "RENEW"}.run,

@@ -204,6 +204,9 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	if f.Effect == fault.Terminate && g.probe.Reaction == comesBack {
 		deliver = g.delayRelease()
 	}
+	if g.probe.Reaction == slowLeader {
+		defer g.slowDownLeader()()
+	}
 	end := g.Arm(f)
 	defer g.Restart(victim)
 	defer end()
@@ -244,6 +247,19 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	case g.probe.Reaction == comesBack:
 		g.letBack(end)
 	}
+}
+
+// slowDownLeader plays the reaction slowLeader, until the function that it returns is called. A lock in
+// files has no network to slow down, so its probe only repeats that of the wrong clock.
+func (g *group) slowDownLeader() (end func()) {
+	if !g.Driver().HasServer() {
+		return func() {}
+	}
+	f := fault.Fault{Effect: fault.Latency, Target: script.Victim, Amount: int64(timing.Latency(g.lease))}
+	if g.probe.Point.Step == Standby {
+		f.Target = script.Contender
+	}
+	return g.Inject(f, nil)
 }
 
 // awaitExit gives r a grace period in which to exit after SIGTERM, and then kills it, as a supervisor does.
