@@ -84,6 +84,9 @@ func Tasks(h history.Events) *TaskLog {
 	return log
 }
 
+// Events returns how many events have been added.
+func (l *TaskLog) Events() int { return l.events }
+
 // Add adds the next event of a history.
 func (l *TaskLog) Add(e history.Event) {
 	if l.events == 0 {

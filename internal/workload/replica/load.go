@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
 // runLoad runs the load command, and runs it again whenever it exits, until ctx ends. It returns at
@@ -28,8 +29,7 @@ func (g *Group) runLoad(ctx context.Context, env *environment) {
 // true, and resumes p afterwards. It does not kill p and start it again, because a load may number
 // its tasks with a counter. A new process would then submit the same IDs again.
 func (g *Group) throttle(p *live.Process) {
-	// pollInterval is the time between two tests of whether the load must wait.
-	const pollInterval = 50 * time.Millisecond
+	pollInterval := timing.LoadPoll(g.lease)
 	// Do not suspend the command in its first second, so that a short command runs to its end. Such a
 	// command is held back between its runs instead: runLoad does not start it again while the load
 	// must wait.

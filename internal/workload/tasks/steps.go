@@ -198,12 +198,22 @@ func (g *group) awaitIdle(r *replica.Replica) {
 
 // poll waits until the log of tasks satisfies the given condition. It returns false if the time
 // limit passes or the probe is stopped first. Time in which the host stalls does not count towards
-// the limit. The condition is tested every pollInterval, with the group locked.
+// the limit. The condition is tested every pollInterval, with the group locked. In a long wait it is
+// tested less often, unless the log has a new event.
 func (g *group) poll(limit time.Duration, done func(*worklog.TaskLog) bool) bool {
-	for left := g.Driver().Timer(limit); !g.tasksShow(done); g.Wait(pollInterval) {
+	var seen int
+	test := func(l *worklog.TaskLog) bool {
+		seen = l.Events()
+		return done(l)
+	}
+	hasNews := func(l *worklog.TaskLog) bool { return l.Events() > seen }
+	began := g.Now()
+	for left := g.Driver().Timer(limit); !g.tasksShow(test); {
 		if left() <= 0 || g.Stopped() != nil || g.Driver().Err() != nil {
 			return false
 		}
+		g.Wait(pollInterval)
+		g.WaitFor(timing.PollBackoff(g.Now()-began)-pollInterval, func() bool { return g.tasksShow(hasNews) })
 	}
 	return true
 }

@@ -39,6 +39,15 @@ func MaxStretch(limit time.Duration) time.Duration { return 4 * limit }
 // the normal length of the wait.
 func MinStretch(limit time.Duration) time.Duration { return limit / 8 }
 
+// PollBackoff is how long a probe may leave a condition untested while nothing happens, if it has waited for the given
+// time already. Each test wakes the probe, which costs a jump if idle time is skipped.
+func PollBackoff(waited time.Duration) time.Duration { return waited / 100 }
+
+// LoadPoll is the time between two tests of whether an application's load must be suspended.
+func LoadPoll(lease time.Duration) time.Duration {
+	return min(max(50*time.Millisecond, lease/100), time.Second)
+}
+
 // ---- All probes: the length and size of faults ----
 
 // BriefFault is the length of a fault that should do no harm. It is less than the default timeout
