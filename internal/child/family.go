@@ -23,8 +23,8 @@ type Family struct {
 // Marks lie between firstMark and twice that. They all have the same number of digits, so none is a prefix of another.
 const firstMark = 1 << 30
 
-// markVariable is the environment variable that has the mark.
-const markVariable = "LOCKSIM_PROCESS"
+// MarkVariable is the environment variable that has the mark.
+const MarkVariable = "LOCKSIM_PROCESS"
 
 // NewFamily returns a family whose root has not started yet.
 func NewFamily() *Family {
@@ -32,4 +32,4 @@ func NewFamily() *Family {
 }
 
 // Variable returns what must be in the environment of the root.
-func (f *Family) Variable() string { return markVariable + "=" + strconv.FormatUint(f.mark, 10) }
+func (f *Family) Variable() string { return MarkVariable + "=" + strconv.FormatUint(f.mark, 10) }

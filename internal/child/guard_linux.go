@@ -23,7 +23,7 @@ for word in $(set); do
 done
 [ "$marks" ] && cd /proc || exit
 marks="(${marks#|})"
-kill -9 $(grep -lsaE "` + markVariable + `=$marks|^Max file locks +$marks " [0-9]*/environ [0-9]*/limits | cut -d/ -f1)
+kill -9 $(grep -lsaE "` + MarkVariable + `=$marks|^Max file locks +$marks " [0-9]*/environ [0-9]*/limits | cut -d/ -f1)
 `
 
 // guard is shared by all families, so that starting a process does not cost the start of a shell too.

@@ -23,3 +23,6 @@ func SetParentDeathSignal(cmd *exec.Cmd, signal syscall.Signal) {
 	}
 	cmd.SysProcAttr.Pdeathsig = signal
 }
+
+// OwnGroup makes cmd the leader of a new process group, so that it gets no signals from the terminal.
+func OwnGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }

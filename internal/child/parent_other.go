@@ -12,3 +12,6 @@ func dieWithParent(*exec.Cmd) {}
 
 // SetParentDeathSignal does nothing here.
 func SetParentDeathSignal(*exec.Cmd, syscall.Signal) {}
+
+// OwnGroup does nothing here.
+func OwnGroup(*exec.Cmd) {}

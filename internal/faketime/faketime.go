@@ -1,5 +1,6 @@
-// Package faketime changes the time that unmodified programs see, on Linux with amd64 or arm64. It needs no
-// privileges, no library and no rebuild. Begin with [Clock], which offsets the wall clock.
+// Package faketime changes the time that unmodified programs see, on Linux. It needs no privileges, no library and no
+// rebuild. A [Clock] offsets the wall clock, on amd64 and arm64. A [Skipper] lets all clocks skip the time in which
+// the programs sleep, on amd64; see skip.go.
 //
 // Programs in all languages read the time by calling the vDSO, a small library that the kernel maps into each process;
 // see vdso(7). Whenever a traced process has loaded a program, and before that program runs, this package adds a few
@@ -15,6 +16,7 @@ import (
 	"fmt"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/child"
@@ -27,8 +29,13 @@ import (
 // A wait until some time of the wall clock ends when the Clock reaches that time, unless the offset changes meanwhile.
 // The wait then lasts as long as it would have without the change.
 type Clock struct {
+	// id is set if this process is Skipping. It names the Skipper's copy of the clock; see clockVariable.
+	id int64
+
 	mu     sync.Mutex
 	offset time.Duration
+	// skipped is the time that a Skipper has added to all clocks.
+	skipped time.Duration
 	// patched has the vDSO of each process that reads this clock.
 	patched map[*vdso]bool
 	// err is the result of Err.
@@ -40,15 +47,25 @@ func New() (*Clock, error) {
 	if err := Available(); err != nil {
 		return nil, err
 	}
-	return newClock(), nil
+	c := newClock()
+	if Skipping() {
+		c.id = lastClockID.Add(1)
+	}
+	return c, nil
 }
+
+var lastClockID atomic.Int64
 
 func newClock() *Clock { return &Clock{patched: map[*vdso]bool{}} }
 
 // Start starts cmd with this clock, and is otherwise like trace.Start. If c is nil, the program has the host's clock,
 // and is traced only if there are hooks.
 func (c *Clock) Start(cmd *exec.Cmd, ended func(error), hooks ...trace.Hook) error {
-	if c != nil {
+	switch {
+	case c == nil:
+	case c.id != 0:
+		cmd.Env = append(cmd.Environ(), fmt.Sprintf("%s=%d", clockVariable, c.id))
+	default:
 		hooks = append(hooks, newTree(c).hook())
 	}
 	if len(hooks) == 0 {
@@ -64,7 +81,7 @@ func (c *Clock) Set(offset time.Duration) error {
 	defer c.mu.Unlock()
 	c.offset = offset
 	c.publish()
-	return c.err
+	return c.check()
 }
 
 // Err returns nil if all processes so far have read this clock. Otherwise it names one that has not, such as a 32-bit
@@ -72,7 +89,19 @@ func (c *Clock) Set(offset time.Duration) error {
 func (c *Clock) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.err
+	return c.check()
+}
+
+// check returns the result of Err. If a Skipper has the processes of c, check also tells it the offset. c.mu must be held.
+func (c *Clock) check() error {
+	if c.id == 0 {
+		return c.err
+	}
+	r, err := ask(request{Op: opClock, Clock: c.id, Offset: c.offset})
+	if r.Problem != "" {
+		return unsupported(r.Problem)
+	}
+	return err
 }
 
 // fail records that a process does not read this clock. c.mu must be held.

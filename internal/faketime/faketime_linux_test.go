@@ -96,7 +96,7 @@ func start(t *testing.T, c *Clock, command ...string) (ask func() string) {
 	}
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		<-ended
+		t.Log(<-ended)
 		_ = out.Close()
 	})
 	lines := bufio.NewReader(out)
@@ -186,5 +186,17 @@ func TestRefusalIsUnsupported(t *testing.T) {
 	ask := start(t, testClock(t), os.Args[0], "available")
 	if got := ask(); !strings.HasPrefix(got, "true this kernel or container does not allow tracing") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestErrNamesProgramThatRunsAnotherElsewhere(t *testing.T) {
+	docker := filepath.Join(t.TempDir(), "docker")
+	if err := os.Symlink("/bin/sh", docker); err != nil {
+		t.Fatal(err)
+	}
+	c := testClock(t)
+	start(t, c, docker, "-c", "while read -r _; do echo; done")()
+	if err := c.Err(); !errors.Is(err, errors.ErrUnsupported) || !strings.Contains(err.Error(), "the clock of docker") {
+		t.Errorf("got %v", err)
 	}
 }

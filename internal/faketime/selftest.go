@@ -21,6 +21,9 @@ import (
 func Available() error { return clockTrial() }
 
 var clockTrial = sync.OnceValue(func() error {
+	if Skipping() {
+		return nil
+	}
 	if err := trace.Available(); err != nil {
 		return Unsupportedf("%v", err)
 	}

@@ -23,6 +23,8 @@ type tree struct {
 	// clock is that of the first process.
 	clock     *Clock
 	processes map[int]*process // by ID
+	// started is set once the first process is known.
+	started bool
 }
 
 // A process is a member of a tree.
@@ -47,11 +49,15 @@ func (tr *tree) start(t *trace.Thread) {
 		return
 	}
 	p := &process{clock: tr.clock}
-	tr.processes[t.Process] = p
-	if parent := tr.processes[t.Parent]; parent != nil && parent.vdso != nil {
+	switch parent := tr.processes[t.Parent]; {
+	case parent != nil && parent.vdso != nil:
 		p.clock = parent.clock
 		p.attach(t.Process, parent.vdso.inherit)
+	case parent == nil && tr.started: // its parent has been killed just now
+		p.attach(t.Process, openVDSO)
 	}
+	tr.processes[t.Process] = p
+	tr.started = true
 }
 
 // exec patches the new vDSO that a process gets with each program.
@@ -59,7 +65,15 @@ func (tr *tree) exec(t *trace.Thread) {
 	p := tr.processes[t.Process]
 	p.detach()
 	p.attach(t.Process, patchVDSO)
+	if slices.Contains(remoteControls, programName(t.Process)) {
+		p.clock.mu.Lock()
+		defer p.clock.mu.Unlock()
+		p.clock.fail(t.Process, errors.New("the program that it runs is not one of its descendants"))
+	}
 }
+
+// remoteControls are the usual programs that have another process run a command, where no Clock reaches it.
+var remoteControls = []string{"docker", "podman", "nerdctl", "kubectl", "ssh"}
 
 func (tr *tree) exit(t *trace.Thread) {
 	if t.ID == t.Process {
@@ -104,19 +118,30 @@ func hasDied(err error) bool {
 // wallClocks are the clocks of clock_gettime(2) that move when the time of day is set.
 var wallClocks = []uint32{unix.CLOCK_REALTIME, unix.CLOCK_REALTIME_COARSE, unix.CLOCK_REALTIME_ALARM, unix.CLOCK_TAI}
 
+// monotonicClocks are the other clocks of clock_gettime(2), apart from those of CPU time.
+var monotonicClocks = []uint32{
+	unix.CLOCK_MONOTONIC, unix.CLOCK_MONOTONIC_RAW, unix.CLOCK_MONOTONIC_COARSE, unix.CLOCK_BOOTTIME, unix.CLOCK_BOOTTIME_ALARM,
+}
+
 // offsets returns what c adds to each clock of the host. c.mu must be held.
 func (c *Clock) offsets() (o offsets) {
 	for _, id := range wallClocks {
-		o[id] += c.offset
+		o[id] = c.skipped + c.offset
+	}
+	for _, id := range monotonicClocks {
+		o[id] = c.skipped
 	}
 	return o
 }
 
-// offsetOf returns what c adds to the clock with the given ID, which must be less than len(offsets).
+// offsetOf returns what c adds to the clock with the given ID.
 func (c *Clock) offsetOf(id uint32) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.offsets()[id]
+	if o := c.offsets(); id < uint32(len(o)) {
+		return o[id]
+	}
+	return 0
 }
 
 // publish tells all processes the offsets of c. c.mu must be held.

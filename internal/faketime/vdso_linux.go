@@ -45,24 +45,31 @@ type vdso struct {
 	start, end, patch uint64
 }
 
-// patchVDSO patches the vDSO of a process that has just loaded a program.
-func patchVDSO(process int) (*vdso, error) {
+// openVDSO returns the vDSO of a process. It does not write the patch, which a process has if its parent had it.
+func openVDSO(process int) (*vdso, error) {
 	start, end, err := findVDSO(process)
 	if err != nil {
 		return nil, err
 	}
 	memory, err := openMemory(process)
+	const alignment = 16
+	patch := (end - uint64(codeAt+len(stubCode))) &^ (alignment - 1)
+	return &vdso{process: process, memory: memory, start: start, end: end, patch: patch}, err
+}
+
+// patchVDSO patches the vDSO of a process that has just loaded a program.
+func patchVDSO(process int) (*vdso, error) {
+	v, err := openVDSO(process)
 	if err != nil {
 		return nil, err
 	}
-	v := &vdso{process: process, memory: memory, start: start, end: end}
 	if err := v.install(); err != nil {
-		return nil, errors.Join(err, memory.Close())
+		return nil, errors.Join(err, v.memory.Close())
 	}
 	return v, nil
 }
 
-// inherit returns the copy of v that a child of its process has.
+// inherit is like openVDSO for a child of v's process, but quicker.
 func (v *vdso) inherit(child int) (*vdso, error) {
 	memory, err := openMemory(child)
 	return &vdso{process: child, memory: memory, start: v.start, end: v.end, patch: v.patch}, err
@@ -91,14 +98,13 @@ func findVDSO(process int) (start, end uint64, err error) {
 	return 0, 0, errors.New("it has no vDSO")
 }
 
-// install writes the patch, with offsets of 0, and sets v.patch.
+// install writes the patch, with offsets of 0.
 func (v *vdso) install() error {
 	image := make([]byte, v.end-v.start)
 	if _, err := v.memory.ReadAt(image, int64(v.start)); err != nil {
 		return err
 	}
-	const alignment = 16
-	at := (len(image) - codeAt - len(stubCode)) &^ (alignment - 1)
+	at := int(v.patch - v.start)
 	original, err := redirectSymbols(image, at)
 	if err != nil {
 		return err
@@ -106,7 +112,6 @@ func (v *vdso) install() error {
 	clear(image[at:])
 	binary.LittleEndian.PutUint64(image[at+originalAt:], v.start+original)
 	copy(image[at+codeAt:], stubCode)
-	v.patch = v.start + uint64(at)
 	_, err = v.memory.WriteAt(image, int64(v.start))
 	return err
 }
@@ -150,7 +155,7 @@ func redirectSymbols(image []byte, patch int) (original uint64, err error) {
 
 // write changes the offsets in the patch.
 func (v *vdso) write(o offsets) error {
-	_, err := v.memory.WriteAt(unsafe.Slice((*byte)(unsafe.Pointer(&o)), unsafe.Sizeof(o)), int64(v.patch))
+	_, err := v.memory.WriteAt(bytesOf(&o), int64(v.patch))
 	return err
 }
 
@@ -158,3 +163,6 @@ func (v *vdso) write(o offsets) error {
 func (v *vdso) contains(address uint64) bool {
 	return v != nil && v.start <= address && address < v.end
 }
+
+// bytesOf returns the memory of *p.
+func bytesOf[T any](p *T) []byte { return unsafe.Slice((*byte)(unsafe.Pointer(p)), unsafe.Sizeof(*p)) }
