@@ -84,6 +84,9 @@ type Params struct {
 	RequestTimeout time.Duration `json:"request_timeout,omitzero"`
 	// Strict makes every warning and every limitation a violation; see Contract.
 	Strict bool `json:"strict,omitzero"`
+	// FastForward is set if the run skipped the time in which all its programs slept. All times are then those of the
+	// programs. The checker does not use the field.
+	FastForward bool `json:"fast_forward,omitzero"`
 }
 
 // Network describes the network and the store. Unlike Params.Disturbed, it allows nothing for the lock's own timeouts.

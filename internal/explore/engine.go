@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
+	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -63,6 +64,9 @@ type Config struct {
 	// Notify, if set, receives messages that should be shown at once, such as the reason for a long
 	// wait. It may be called on any goroutine.
 	Notify func(message string)
+	// AdviseOnLease, if set, returns the message for Notify if the lease is long enough to make the probes slow, or ""
+	// for none. It is given the usual message, which suggests a shorter lease.
+	AdviseOnLease func(lease time.Duration, usual string) string
 }
 
 // Progress says how far Run has got.
@@ -240,6 +244,23 @@ func (e *engine) simulated() bool { return scenario.Simulated(e.scenario.Backend
 func (e *engine) Notify(message string) {
 	if e.Config.Notify != nil {
 		e.Config.Notify(message)
+	}
+}
+
+// slowLease is the length above which a lease is the main reason why the probes are slow.
+const slowLease = 2 * time.Second
+
+func (e *engine) AdviseShorterLease(lease time.Duration) {
+	if e.simulated() || lease <= slowLease {
+		return
+	}
+	advice := "Most probes wait for the lease of " + humanize.Duration(lease) + " to end, so a shorter lease saves time. " +
+		"A lease of 1s is enough, if the lock allows it."
+	if e.AdviseOnLease != nil {
+		advice = e.AdviseOnLease(lease, advice)
+	}
+	if advice != "" {
+		e.Notify(advice)
 	}
 }
 

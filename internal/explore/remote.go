@@ -19,6 +19,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -163,6 +164,7 @@ var knownErrors = []error{
 	executor.ErrBypassed,
 	workload.ErrWrongKind,
 	world.ErrOpen,
+	faketime.ErrNotSkipped,
 }
 
 // A remoteError is the error of a job that a Worker has played. It has the text of the original

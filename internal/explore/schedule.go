@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
@@ -193,6 +194,8 @@ func (e *engine) record(x *entry, r *executor.Result, err error) error {
 		// The server did not start, although it did for the measurement. The lock is not to blame.
 		r = e.unknown(x, r, err)
 		e.failedStarts++
+	case errors.Is(err, faketime.ErrNotSkipped):
+		r = e.unknown(x, r, err)
 	case workload.IsProgramError(err):
 		e.NoteFirst("a process of the adapter failed during ", x.probe.Name()+", and its probes were repeated: "+err.Error())
 		r = e.unknown(x, r, err)
@@ -312,9 +315,15 @@ func (e *engine) examine(f *failure) {
 // precede it. With a baseline, all simpler probes must have had their last run,
 // because g may yet become part of a finding that the baseline accepts. With bare IDs, so must
 // the probes that have failed, because their repetitions decide which failures form a finding.
+//
+// Without a baseline, a smaller finding is only easier to read. That is not worth the wait if a Remote
+// plays few probes at a time, as with fast-forwarding.
 func (e *engine) isSettled(g *group) bool {
 	if !e.grave(g.symptom) || g.accepted || !g.confirmed || e.awaitsBareID(g) {
 		return false
+	}
+	if !e.accepts() && e.Remote != nil && e.Remote.Capacity() < usualWidth {
+		return true
 	}
 	return !slices.ContainsFunc(e.entries, func(x *entry) bool {
 		if e.accepts() {

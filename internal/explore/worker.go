@@ -11,6 +11,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/registry"
@@ -60,28 +61,74 @@ func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.S
 // plays the job, and returns the encoded result. An error of the probe is part of that result, so
 // Play fails only if the job is invalid or ctx ends. It is safe for concurrent use.
 func (w *Worker) Play(ctx context.Context, job []byte, started func()) ([]byte, error) {
-	var a workload.Assignment
-	if err := json.Unmarshal(job, &a); err != nil {
-		return nil, fmt.Errorf("decode a probe: %w", err)
+	j, err := w.decode(job)
+	if err != nil {
+		return nil, err
 	}
-	p, known := w.players[a.Subject]
-	if !known {
-		return nil, fmt.Errorf("a probe is for %q, which is not the subject of this worker", a.Subject)
-	}
-	s := w.bases[a.Subject]
-	s.Probe = &a.Probe
-	place, err := w.share.Wait(ctx, p.request(a))
+	place, err := w.share.Wait(ctx, j.player.request(j.assignment))
 	if err != nil {
 		return nil, err
 	}
 	started()
-	r := report{played: describeJob(s)}
-	r.result, r.err = p.play(ctx, s, a)
+	r := j.play(ctx)
 	r.overloaded = place.Leave(outcomeOf(r.result))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	return r.encode()
+}
+
+// PlayFastForward is like Play, but begins at once, and skips the time in which all programs sleep. This process must
+// be faketime.Skipping, and must play nothing else meanwhile.
+func (w *Worker) PlayFastForward(ctx context.Context, job []byte) ([]byte, error) {
+	j, err := w.decode(job)
+	if err != nil {
+		return nil, err
+	}
+	var r report
+	for range workload.Attempts {
+		if err = faketime.FastForward(func() { r = j.play(ctx) }); !errors.Is(err, faketime.ErrOvertaken) {
+			break
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil: // nothing that the run shows can be trusted, not even harm
+		r = report{played: r.played, err: fmt.Errorf("%w; run without --fast-forward", err)}
+	case r.result != nil:
+		r.result.Params.FastForward = true
+	}
+	return r.encode()
+}
+
+// A remoteJob is a job that a Worker has received.
+type remoteJob struct {
+	player     player
+	scenario   scenario.Scenario
+	assignment workload.Assignment
+}
+
+// decode decodes a job from [Remote.Do].
+func (w *Worker) decode(job []byte) (j remoteJob, err error) {
+	if err := json.Unmarshal(job, &j.assignment); err != nil {
+		return j, fmt.Errorf("decode a probe: %w", err)
+	}
+	name := j.assignment.Subject
+	p, known := w.players[name]
+	if !known {
+		return j, fmt.Errorf("a probe is for %q, which is not the subject of this worker", name)
+	}
+	j.player = p
+	j.scenario = w.bases[name]
+	return j, nil
+}
+
+func (j remoteJob) play(ctx context.Context) report {
+	j.scenario.Probe = &j.assignment.Probe
+	r := report{played: describeJob(j.scenario)}
+	r.result, r.err = j.player.play(ctx, j.scenario, j.assignment)
+	return r
 }
 
 // Close stops the clients and servers. No Play may be in progress.

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -64,8 +65,11 @@ func (r *Runtime) Sleep(ctx context.Context, d time.Duration) error {
 		if left <= 0 {
 			return nil
 		}
+		if !faketime.Skipping() { // where each slice would cost a jump
+			left = min(left, sleepSlice)
+		}
 		select {
-		case <-time.After(min(left, sleepSlice)):
+		case <-time.After(left):
 		case <-changed:
 		case <-ctx.Done():
 		case <-r.ctx.Done():

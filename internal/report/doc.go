@@ -30,6 +30,7 @@
 //	errors[]      other errors, such as an output that could not be written
 //	verdict       "ok", "violation" or "unknown"; message says it in a sentence
 //	interrupted   an interrupted run is never "ok"
+//	fast_forward  idle time was skipped, and all times but wall_seconds are the programs'
 //	warnings[]    what qualifies the verdict; also not_tested[] and notes[]
 //	repeat        the command that runs the same seeds again, after --seed random
 //	trace_hash    sixteen hex digits, for simulated runs that were not interrupted

@@ -48,7 +48,7 @@ func probeView(r *executor.Result) *view {
 		Findings: explore.Findings(r), Interrupted: r.Interrupted, Wall: r.Counters.Wall,
 	})
 	v.Verdict, v.Warnings, v.Tables, v.Probes = verdict.OK, nil, nil, nil
-	v.Outcome = cmp.Or(runName(r), humanize.Counted(len(v.Findings), "finding"))
+	v.Outcome = clauses(cmp.Or(runName(r), humanize.Counted(len(v.Findings), "finding")), when(v.FastForward, timeSkipped))
 	switch status := r.Outcome.Status; {
 	case status == executor.ProbeViolation:
 		v.Verdict = verdict.Violation
@@ -64,6 +64,9 @@ func probeView(r *executor.Result) *view {
 	}
 	return v
 }
+
+// timeSkipped is part of the outcome of a run with --fast-forward.
+const timeSkipped = "idle time was skipped"
 
 // probesView returns the view of the probes of a lock.
 func probesView(s *explore.Summary) *view {
@@ -86,7 +89,8 @@ func probesView(s *explore.Summary) *view {
 	if s.Interrupted {
 		reason = cmp.Or(reason, "interrupted")
 	}
-	v.Outcome = clauses(probesOutcome(s, v.Findings), reason, when(s.OutOfBudget != reason, s.OutOfBudget))
+	v.FastForward = slices.ContainsFunc(s.Probes, func(r *executor.Result) bool { return r.Params.FastForward })
+	v.Outcome = clauses(probesOutcome(s, v.Findings), reason, when(s.OutOfBudget != reason, s.OutOfBudget), when(v.FastForward, timeSkipped))
 	for _, seen := range s.Seen {
 		v.Warnings = append(v.Warnings, "seen: "+seen)
 	}

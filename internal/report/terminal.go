@@ -138,7 +138,7 @@ func (t *terminal) finding(e *entry, withStory bool) {
 		t.unwrapped(indent+"id ", e.ID)
 		t.unwrapped(indent+"porcupine: ", e.Visualization)
 	}
-	t.unwrapped(indent+"replay: ", e.Replay)
+	t.unwrapped(indent+e.ReplayLabel()+": ", e.Replay)
 	t.blank()
 }
 

@@ -45,6 +45,7 @@ type overview struct {
 	Verdict     verdict.Status `json:"verdict"`
 	Message     string         `json:"message"`
 	Interrupted bool           `json:"interrupted,omitempty"`
+	FastForward bool           `json:"fast_forward,omitempty"`
 	// Warnings qualify the verdict.
 	Warnings    []string      `json:"warnings,omitempty"`
 	NotTested   []string      `json:"not_tested,omitempty"`
@@ -102,6 +103,11 @@ type entry struct {
 	unsent string
 }
 
+// ReplayLabel returns the words that introduce e.Replay.
+func (e *entry) ReplayLabel() string {
+	return "replay" + when(e.Run.Params.FastForward, " in real time")
+}
+
 // Label returns what a finding counts as.
 func (e *entry) Label() string {
 	switch {
@@ -117,7 +123,7 @@ func (e *entry) Label() string {
 
 // remarks returns the sentences that follow the story.
 func (e *entry) remarks() []string {
-	all := []string{whoRunsWhat(e.Run.Scenario), e.unsent, e.grounds()}
+	all := []string{whoRunsWhat(e.Run.Scenario), e.unsent, e.grounds(), when(e.Run.Params.FastForward, timeSkipped)}
 	if len(e.Accompanying) > 0 {
 		all = append(all, "also broken: "+joinWords(e.Accompanying))
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/trace"
 )
@@ -129,6 +128,8 @@ type Explorer interface {
 
 	// Notify shows a message to the user at once.
 	Notify(message string)
+	// AdviseShorterLease tells the user that a shorter lease would save time, if the given lease is long.
+	AdviseShorterLease(lease time.Duration)
 	// Measuring tells the user what the workload is about to measure, in at most 40 characters, such
 	// as "how long a crashed holder keeps the lock". The text stays until the next call, or until the
 	// plan runs.
@@ -181,17 +182,6 @@ func (e *Exploration) Where(keep func(Planned) bool) (kept []Planned) {
 		}
 	}
 	return kept
-}
-
-// longLease is the length above which a lease is the main reason why the probes are slow.
-const longLease = 2 * time.Second
-
-// AdviseShorterLease tells the user that a shorter lease would save time, if the given lease is long.
-func (e *Exploration) AdviseShorterLease(lease time.Duration) {
-	if !e.Simulated() && lease > longLease {
-		e.Notify("Most probes wait for the lease of " + humanize.Duration(lease) + " to end, so a shorter lease saves time. " +
-			"A lease of 1s is enough, if the lock allows it.")
-	}
 }
 
 // NoteNoRequests tells the user that races in the lock were not tested, if r is a live run in which

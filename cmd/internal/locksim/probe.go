@@ -37,12 +37,17 @@ type probeFlags struct {
 	only             []string
 	application      lookup.ApplicationFlags
 	output           outputFlags
+	fastForward      bool
+	// suggestsFastForward is set if the command has that flag.
+	suggestsFastForward bool
+	// set has the flags of the command.
+	set *pflag.FlagSet
 	// notes are added to each summary.
 	notes []string
 }
 
 func probeCommand() *cobra.Command {
-	var f probeFlags
+	f := probeFlags{suggestsFastForward: true}
 	var list bool
 	cmd := &cobra.Command{
 		Use:   "probe [-- COMMAND...]",
@@ -65,6 +70,10 @@ On a real server, the probes of the two subjects take turns.
 The probes that most often find bugs run first. If --budget ends before the
 default probes do, the result says how many were not tried, and is never OK.
 
+With --fast-forward, the programs and their server run on a clock that skips
+to the next timeout whenever all of them sleep, so a lease of minutes or hours
+need not be shortened. locksim replay repeats a finding in real time.
+
 A baseline lists known findings, one per line, so that only new ones fail the
 run. An ID alone accepts its whole finding. --update-baseline writes "ID only"
 or "ID covers ID2 ID3", which accept just the failures that were seen.
@@ -86,6 +95,7 @@ or "ID covers ID2 ID3", which accept just the failures that were seen.
 		},
 	}
 	f.register(cmd.Flags())
+	cmd.Flags().BoolVar(&f.fastForward, "fast-forward", false, "skip the time in which all programs sleep, to test long leases (Linux on amd64)")
 	cmd.Flags().BoolVar(&list, "list", false, "only measure the lock, and print the names of its probes in their order")
 	registerCompletions(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("only", cobra.NoFileCompletions)
@@ -93,6 +103,7 @@ or "ID covers ID2 ID3", which accept just the failures that were seen.
 }
 
 func (f *probeFlags) register(fl *pflag.FlagSet) {
+	f.set = fl
 	f.registerSubject(fl)
 	fl.StringVar(&f.backend, "backend", scenario.BackendSim, backendUsage)
 	fl.DurationVar(&f.ttl, "ttl", liveDefaultTTL, "lease duration to request; for a program after --, the lease that it uses")
@@ -122,11 +133,39 @@ func (f *probeFlags) validate() error {
 	case f.processes && scenario.Simulated(f.backend):
 		return errProcessesNeedServer
 	}
-	return lookup.CheckBackend(f.backend)
+	if err := lookup.CheckBackend(f.backend); err != nil || !f.fastForward {
+		return err
+	}
+	if err := f.canFastForward(); err != nil {
+		return fmt.Errorf("--fast-forward: %w", err)
+	}
+	return nil
+}
+
+// arguments returns the flags that were given, apart from those with the given names, and the application's command.
+// Another process has the same subject with these arguments.
+func (f *probeFlags) arguments(except ...string) (args []string) {
+	f.set.VisitAll(func(flag *pflag.Flag) {
+		if !flag.Changed || slices.Contains(except, flag.Name) {
+			return
+		}
+		values := []string{flag.Value.String()}
+		if list, repeated := flag.Value.(pflag.SliceValue); repeated {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			args = append(args, "--"+flag.Name+"="+value)
+		}
+	})
+	if f.application.Given() {
+		args = slices.Concat(args, []string{"--"}, f.application.Command)
+	}
+	return args
 }
 
 func (f *probeFlags) config() (c explore.Config, err error) {
 	c = explore.Config{Backends: lookup.Live(), Strict: f.strict, FailFast: f.failFast, Only: f.only, Budget: f.budget, Exhaustive: f.baseline != ""}
+	c.AdviseOnLease = f.adviseOnLease
 	if f.baseline == "" {
 		return c, nil
 	}

@@ -6,6 +6,7 @@ package locksim
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/fastforward"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/report"
@@ -45,6 +47,17 @@ func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
+	var pool *fastforward.Pool
+	if f.fastForward {
+		if pool, err = f.startPlayers(); err != nil {
+			return nil, fmt.Errorf("--fast-forward: %w", err)
+		}
+		defer pool.Close()
+		for _, r := range runs {
+			r.config.Remote = pool
+		}
+	}
 	view := newProbeView(out)
 	run := func(ctx context.Context, r *probeRun) {
 		r.summary, r.err = explore.Run(ctx, r.subject, r.scenario, view.follow(r.scenario, r.config))
@@ -55,6 +68,9 @@ func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (
 		runSideBySide(ctx, runs, run)
 	}
 	view.stop()
+	if pool != nil {
+		f.notes = append(f.notes, skippedNote(pool, began))
+	}
 	hasFindings := func(r *probeRun) bool { return r.summary != nil && len(r.summary.Findings) > 0 }
 	if runs[0].err != nil && !slices.ContainsFunc(runs, hasFindings) {
 		return nil, runs[0].err

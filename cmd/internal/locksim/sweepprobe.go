@@ -26,13 +26,11 @@ import (
 type sweepProbeFlags struct {
 	probeFlags
 	enabled bool
-	set     *pflag.FlagSet
 }
 
 // addTo adds the flags to cmd. Those named in common are also valid without --probe, and those of cmd in seedsOnly only without it.
 func (f *sweepProbeFlags) addTo(cmd *cobra.Command, common, seedsOnly []string) {
-	f.set = pflag.NewFlagSet("probe", pflag.ContinueOnError)
-	f.register(f.set)
+	f.register(pflag.NewFlagSet("probe", pflag.ContinueOnError))
 	f.set.VisitAll(func(flag *pflag.Flag) { flag.Hidden = !slices.Contains(common, flag.Name) })
 	cmd.Flags().AddFlagSet(f.set)
 	cmd.Flags().BoolVar(&f.enabled, "probe", false, "run probes in place of seeds; takes the arguments of locksim probe")
@@ -52,26 +50,6 @@ func (f *sweepProbeFlags) addTo(cmd *cobra.Command, common, seedsOnly []string) 
 		}
 		return cmp.Or(err, f.application.Args(cmd, args))
 	}
-}
-
-// arguments returns the arguments with which a worker has the same subject.
-func (f *sweepProbeFlags) arguments() []string {
-	args := []string{"--probe"}
-	f.set.VisitAll(func(flag *pflag.Flag) {
-		values := []string{flag.Value.String()}
-		if list, repeated := flag.Value.(pflag.SliceValue); repeated {
-			values = list.GetSlice()
-		}
-		for _, value := range values {
-			if flag.Changed {
-				args = append(args, "--"+flag.Name+"="+value)
-			}
-		}
-	})
-	if f.application.Given() {
-		args = slices.Concat(args, []string{"--"}, f.application.Command)
-	}
-	return args
 }
 
 // spec returns what the coordinator and the workers must agree on: the subject with its files, the backend and the lease.
@@ -125,7 +103,7 @@ func (f *sweepStartFlags) startProbes(cmd *cobra.Command) error {
 		return err
 	}
 	f.name = cmp.Or(f.name, defaultSweepName(probeFolderName(p.scenario()), spec))
-	return f.serve(cmd.Context(), spec, p.arguments(), out.stderr, func(ctx context.Context, remote *fleet.Sweep) error {
+	return f.serve(cmd.Context(), spec, append([]string{"--probe"}, p.arguments()...), out.stderr, func(ctx context.Context, remote *fleet.Sweep) error {
 		done, _, err := remote.Count(ctx)
 		if err := cmp.Or(err, useOwnServers()); err != nil {
 			return err
@@ -157,15 +135,8 @@ func (f *sweepProbeFlags) work(ctx context.Context, w *fleet.Worker, joined func
 	}
 	player := explore.NewWorker()
 	defer func() { err = errors.Join(err, player.Close()) }()
-	for range f.given { // each of two subjects is the victim in turn
-		subject, err := f.lookUp(ctx)
-		if err != nil {
-			return err
-		}
-		if err := player.Add(ctx, subject, f.scenario(), lookup.Live()); err != nil {
-			return err
-		}
-		f.subject, f.other = f.other, f.subject
+	if err := f.addSubjects(ctx, player); err != nil {
+		return err
 	}
 	w.Run, w.Prefetch = player.Play, probePrefetch
 	joined()

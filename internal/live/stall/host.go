@@ -6,10 +6,16 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/lockproof/lockproof/internal/faketime"
 )
 
 // WatchHost measures the stalls of this process.
 func (w *Monitor) WatchHost() {
+	if faketime.Skipping() {
+		w.addSource(w.copyObserved)
+		return
+	}
 	leave := host.join(w)
 	remove := w.addSource(host.catchUp)
 	w.tasks.Go(func() {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/live"
 )
 
@@ -36,6 +37,9 @@ const starvedFor = 500 * time.Millisecond
 
 // Stopped reports whether the process is paused or starved, and so may be unable to respond.
 func (p *Process) Stopped() bool {
+	if faketime.Skipping() {
+		return p.Process.Stopped() || observedStarving()
+	}
 	return p.Process.Stopped() || p.monitor.Now() < time.Duration(p.starved.Load())
 }
 
@@ -51,7 +55,7 @@ func (w *Monitor) Watch(p *live.Process) *Process {
 	watched := &Process{Process: p, monitor: w, members: map[int]*threads{}}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.isOpen() {
+	if w.isOpen() && !faketime.Skipping() {
 		w.tasks.Go(watched.watch)
 	}
 	return watched
@@ -68,7 +72,7 @@ func (p *Process) watch() {
 	for n, due := 0, 0; ; n++ {
 		if n == due || !spoke && p.spoke.Load() {
 			spoke, due = p.spoke.Load(), 4*n+4
-			p.findMembers()
+			p.addMembers(p.Group())
 		}
 		// All processes are sampled at the same instants, which wakes this one less often.
 		timer.Reset(p.extraDelay() + processTick - time.Duration(time.Now().UnixNano())%processTick)
@@ -83,11 +87,10 @@ func (p *Process) watch() {
 	}
 }
 
-func (p *Process) findMembers() {
-	group := p.Group()
+func (p *Process) addMembers(ids []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, id := range group {
+	for _, id := range ids {
 		if p.members[id] == nil {
 			p.members[id] = threadsOf(id)
 		}

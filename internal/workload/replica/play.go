@@ -105,7 +105,8 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) 
 	// such as one that is started with sudo. The failure looks like a set-up error. But the user's
 	// command cannot be to blame, because it has worked in the first run, without a tracer. So report
 	// that the probe is unsupported.
-	if faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && errors.Is(err, executor.ErrSetup) {
+	traced := faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && !faketime.Skipping() // which traces every run
+	if traced && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under a tracer")
 	}
 	return r, errors.Join(err, lab.Close(), dir.Remove())

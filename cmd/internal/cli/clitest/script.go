@@ -15,21 +15,25 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/slow"
 )
 
 // ScriptParams returns the parameters for running the scripts in testdata/script. They add
-// the commands exits and rejects, and the condition [slow].
+// the commands exits and rejects, and the conditions [slow] and [skips], which holds if --fast-forward works here.
 func ScriptParams() testscript.Params {
 	return testscript.Params{
 		Dir:                filepath.Join("testdata", "script"),
 		RequireUniqueNames: true,
 		Cmds:               map[string]func(*testscript.TestScript, bool, []string){"exits": cmdExits, "rejects": cmdRejects},
 		Condition: func(name string) (bool, error) {
-			if name != "slow" {
-				return false, fmt.Errorf("unknown condition %q", name)
+			switch name {
+			case "slow":
+				return slow.Enabled(), nil
+			case "skips":
+				return faketime.CanSkip() == nil, nil
 			}
-			return slow.Enabled(), nil
+			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOME", filepath.Join(env.WorkDir, ".tmp"))
