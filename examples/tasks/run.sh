@@ -7,7 +7,7 @@
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/lockproof/tasks
-name=${1:?name a queue: celery, rq, dramatiq, huey, arq, bullmq, asynq, procrastinate, pg-boss, graphile-worker, river or db-scheduler}
+name=${1:?name a queue: celery, celery-defaults, rq, dramatiq, huey, arq, bullmq, asynq, procrastinate, pg-boss, graphile-worker, river or db-scheduler}
 shift
 src=$here/$name
 dir=$cache/$name
@@ -67,6 +67,11 @@ case $name in
 celery)
 	from_pypi
 	probe redis at-least-once --ttl 6s --load 'python3 -m tasks' "$@" -- \
+		celery --quiet --app tasks worker --hostname '{name}' --concurrency 1 --without-mingle --without-gossip --without-heartbeat
+	;;
+celery-defaults)
+	from_pypi
+	probe redis at-least-once --fast-forward --ttl 62m --load 'python3 -m tasks' "$@" -- \
 		celery --quiet --app tasks worker --hostname '{name}' --concurrency 1 --without-mingle --without-gossip --without-heartbeat
 	;;
 rq)
