@@ -133,7 +133,7 @@ func TestOnlySleepIsSkipped(t *testing.T) {
 	if !skipped(t) {
 		return
 	}
-	timer := time.NewTimer(time.Hour)
+	timer := time.AfterFunc(time.Hour, func() {}) // Stop of a NewTimer is true until its channel is read
 	time.Sleep(20 * time.Millisecond)
 	err := FastForward(func() {
 		for began := time.Now(); time.Since(began) < 100*time.Millisecond; {
@@ -254,6 +254,31 @@ func TestJumpWaitsForTerminal(t *testing.T) {
 	}
 }
 
+// A thread of the kernel delivers a terminal's output some time after the write. On an idle host, it is too quick for
+// the test above to notice.
+func TestTerminalIsFlushedBeforeJump(t *testing.T) {
+	ours, theirs, err := child.OpenTerminal(new(exec.Cmd))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ours.Close()
+	defer theirs.Close()
+	master := int(ours.Fd())
+	tr := transit{terminals: []unix.PollFd{{Fd: int32(master)}}}
+	for i := range 1000 {
+		if _, err := theirs.WriteString("x"); err != nil {
+			t.Fatal(err)
+		}
+		empty := tr.isEmpty(nil)
+		if n, err := unix.IoctlGetInt(master, unix.TIOCINQ); err != nil || empty && n == 0 {
+			t.Fatalf("write %d counts as delivered, but cannot be read yet; %v", i, err)
+		}
+		if _, err := ours.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestWhatCannotBeSkippedIsReported(t *testing.T) {
 	address := os.Getenv("OUTSIDE")
 	if !Skipping() {
@@ -319,7 +344,7 @@ func TestJumpWaitsForFileLock(t *testing.T) {
 	if !skipped(t, "LOCKED="+path) {
 		return
 	}
-	timer := time.NewTimer(time.Second * 30)
+	timer := time.AfterFunc(30*time.Second, func() {})
 	err = FastForward(func() {
 		_ = os.WriteFile(path+".wanted", nil, 0o600)
 		_ = unix.Flock(fd, unix.LOCK_EX)
