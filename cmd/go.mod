@@ -7,7 +7,7 @@ require (
 	github.com/lockproof/lockproof/backends/docstore v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/dynamodb v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/etcd v0.0.0 // indirect
-	github.com/lockproof/lockproof/backends/kubernetes v0.0.0 // indirect
+	github.com/lockproof/lockproof/backends/kubernetes v0.0.0
 	github.com/lockproof/lockproof/backends/mongodb v0.0.0 // indirect
 	github.com/lockproof/lockproof/backends/nats v0.0.0
 	github.com/lockproof/lockproof/backends/postgres v0.0.0 // indirect
@@ -54,7 +54,7 @@ require (
 	google.golang.org/api v0.297.0 // indirect
 	google.golang.org/grpc v1.83.2 // indirect
 	k8s.io/apimachinery v0.37.4 // indirect
-	k8s.io/client-go v0.37.4 // indirect
+	k8s.io/client-go v0.37.4
 )
 
 require (

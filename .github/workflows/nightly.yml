@@ -75,7 +75,7 @@ jobs:
     env:
       LOCKPROOF_DOCKER: require
       LOCKPROOF_FULL: "1"
-      LOCKPROOF_REQUIRE: docker,nats,dynamodb,mongodb,firestore,kubernetes
+      LOCKPROOF_REQUIRE: docker,nats,dynamodb,mongodb,firestore,kubernetes,kind
       COMPOSE_FILE: docker/compose.yml
     steps:
       - uses: actions/checkout@v6
@@ -85,14 +85,14 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
-      - run: go install ./cmd/locksim ./cmd/lockproof-full
+      - run: go install ./cmd/locksim ./cmd/lockproof-full ./cmd/lockrun
       - run: go install sigs.k8s.io/kind@v0.30.0
       - run: docker compose pull --quiet
-      - run: locksim doctor --install kubernetes # kind's image; each use below creates a cluster
+      - run: locksim doctor --install kind # its image; each command below creates a cluster
       - name: Test the containers that Lockproof starts
         run: |
           go test ./internal/servers/container -timeout 20m -run '^Test(Container|EachImage|Image)'
-          locksim doctor --start --timeout 20m dynamodb mongodb docstore-firestore kubernetes
+          locksim doctor --start --timeout 20m dynamodb mongodb docstore-firestore kind
       - name: Start the services of compose.yml
         run: |
           docker compose up --detach --wait
@@ -106,9 +106,16 @@ jobs:
         run: go test ./tests/conformance -timeout 30m -run '^TestAllBackends$/^(nats|dynamodb|mongodb|docstore-.*|kubernetes.*)$'
       - name: Run the reference lock with faults
         run: |
-          for backend in nats dynamodb mongodb docstore-firestore kubernetes kubernetes-annotation; do
+          locksim run --backend nats,dynamodb,kind --out runs/stores
+          for backend in mongodb docstore-firestore kubernetes-annotation; do
             locksim run --backend "$backend" --duration 30s --out "runs/$backend"
           done
+      - name: Probe an adapter and an application on kind
+        run: |
+          locksim probe --backend kind --subject lib:client-go --ttl 3s --only A.acquire --out runs/adapter
+          # shellcheck disable=SC2016
+          locksim probe --backend kind --ttl 2s --work '^tick' --only leader/0/partition --out runs/application -- \
+            lockrun --backend kubernetes --lock '{lock}' --ttl 2s -- sh -c 'while sleep 0.1; do echo tick; done'
       - name: Check that no cluster is left
         run: test -z "$(kind get clusters)"
       - if: failure()

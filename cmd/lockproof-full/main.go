@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 
@@ -30,7 +31,15 @@ Usage:
   lockproof-full --version
 `
 
-func main() { os.Exit(run(os.Args[1:])) }
+func main() {
+	release := container.KeepCluster() // one cluster serves the whole command
+	code := run(os.Args[1:])
+	if err := release(); err != nil {
+		fmt.Fprintln(os.Stderr, lookup.Full+":", cli.ErrorText(err))
+		code = cmp.Or(code, report.ExitCannotRun)
+	}
+	os.Exit(code)
+}
 
 func run(args []string) int {
 	klog.SetLogger(klog.Logger{}) // client-go logs errors that it also returns

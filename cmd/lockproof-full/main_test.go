@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 		"locksim":        func() { os.Exit(locksim.Main(os.Args[1:])) },
 		"lockbench":      func() { os.Exit(lockbench.Main(os.Args[1:])) },
 		"lockproof-full": main,
+		"leader":         leader,
 	})
 }
 

@@ -25,7 +25,8 @@ func All() []backend.Kind {
 	return []backend.Kind{
 		natsKind,
 		onServer("dynamodb", backend.HTTP, "DynamoDB Local, or LOCKPROOF_DYNAMODB_ENDPOINT"),
-		onServer("kubernetes", backend.TLS, "a Kubernetes API server, kind, or KUBECONFIG"),
+		onServer("kubernetes", backend.TLS, "a Kubernetes API server, or KUBECONFIG"),
+		kindClusterKind(),
 		onServer("redis", "", "Redis or Valkey, or LOCKPROOF_REDIS_URL"),
 		onServer("postgres", "", "PostgreSQL, or LOCKPROOF_POSTGRES_URL"),
 		onServer("etcd", "", "etcd, or ETCDCTL_ENDPOINTS"),

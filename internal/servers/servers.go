@@ -60,6 +60,13 @@ func storeOnly(name, server, faults string, protocol live.Protocol, summary stri
 	return backend.Kind{Name: name, Server: server, Summary: summary, Faults: faults, Protocol: protocol, NoStore: true, NeedsSDK: true}
 }
 
+// kindClusterKind returns the backend on a cluster in Docker. Only package sdk can open it.
+func kindClusterKind() backend.Kind {
+	k := storeOnly(backend.KindCluster, backend.KindCluster, serverFaults, backend.TLS, "a Kubernetes cluster in Docker, created by kind")
+	k.Restarts = func() bool { return false }
+	return k
+}
+
 // firestoreKind returns the backend on the Firestore emulator, which would lose its data in a restart.
 func firestoreKind() backend.Kind {
 	k := onServer("firestore", "", "the Firestore emulator, or FIRESTORE_EMULATOR_HOST")

@@ -4,5 +4,5 @@ package tempdir
 
 import "io/fs"
 
-// isOwn is always true: on Windows, each user has a separate temporary directory.
-func isOwn(fs.FileInfo) bool { return true }
+// IsOwn is always true: on Windows, each user has a separate temporary directory.
+func IsOwn(fs.FileInfo) bool { return true }

@@ -101,7 +101,7 @@ func removeAbandoned(parent, prefix string) {
 func isMarked(dir string) bool {
 	want := markText(dir)
 	info, err := os.Lstat(dir + tempMark)
-	if err != nil || !info.Mode().IsRegular() || !isOwn(info) || info.Size() != int64(len(want)) {
+	if err != nil || !info.Mode().IsRegular() || !IsOwn(info) || info.Size() != int64(len(want)) {
 		return false
 	}
 	text, err := os.ReadFile(dir + tempMark)

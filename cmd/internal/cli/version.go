@@ -64,9 +64,18 @@ func Source() string {
 // CloneDir returns the clone in which this program was built. It is "" if the version pins the source,
 // or if the build did not record paths.
 func CloneDir() string {
+	if info, ok := debug.ReadBuildInfo(); ok && pinned(info) {
+		return ""
+	}
+	return SourceDir()
+}
+
+// SourceDir returns the root of the source from which this program was built, which may have changed or gone since.
+// It is "" for a release and a downloaded module, and if the build did not record paths.
+func SourceDir() string {
 	info, ok := debug.ReadBuildInfo()
 	_, file, _, _ := runtime.Caller(0)
-	if release != "" || ok && pinned(info) || !filepath.IsAbs(file) {
+	if release != "" || ok && info.Main.Sum != "" || !filepath.IsAbs(file) {
 		return ""
 	}
 	return filepath.Join(filepath.Dir(file), "..", "..", "..")

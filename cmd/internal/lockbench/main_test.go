@@ -32,6 +32,7 @@ const commandVariable = "LOCKPROOF_TEST_COMMAND"
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)                          // simulations have a small heap, and allocate a lot
 	lookup.FullDirs = func() []string { return nil } // an installed program must not take over
+	lookup.Clone = func() string { return "" }
 	if os.Getenv(commandVariable) != "" || len(os.Args) > 1 && os.Args[1] == clientcmd.Name {
 		os.Exit(Main(os.Args[1:]))
 	}

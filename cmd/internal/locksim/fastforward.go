@@ -36,7 +36,7 @@ func checkSkippable(name string) error {
 	if err != nil {
 		return err
 	}
-	if k.Restarts != nil && !k.Restarts() {
+	if k.Foreign() {
 		return errors.New("backend " + name + " would use a server of yours or one in Docker, " + outside)
 	}
 	return nil

@@ -26,6 +26,7 @@ const commandVariable = "LOCKPROOF_TEST_COMMAND"
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)                          // simulations have a small heap, and allocate a lot
 	lookup.FullDirs = func() []string { return nil } // an installed program must not take over
+	lookup.Clone = func() string { return "" }
 	if dir := os.Getenv(serverVariable); dir != "" {
 		serve(dir, os.Args[1])
 	}

@@ -31,7 +31,7 @@ func IsFull() bool {
 }
 
 // CheckLinked returns nil if this program can run the subject on the backend. Otherwise the error is
-// a *cli.HandOverError to [Full], or says how to install that.
+// a *cli.HandOverError to [Full], or says how to install that. In a clone, it first builds [Full] if necessary.
 func CheckLinked(ctx context.Context, subject, backendName string) error {
 	k, err := backend.Find(Live(), backendName)
 	if err != nil || !k.NeedsSDK {
@@ -66,7 +66,7 @@ func PreferFull(ctx context.Context) error {
 }
 
 func handOver(ctx context.Context, what string) error {
-	path, err := FindFull(ctx)
+	path, err := needFull(ctx)
 	if err != nil {
 		return fmt.Errorf("%s needs %w", what, err)
 	}
@@ -103,6 +103,9 @@ func FindFull(ctx context.Context) (string, error) {
 		}
 		problem = cmp.Or(problem, fmt.Errorf("but %w", err))
 	}
+	if path := findBuilt(); path != "" {
+		return path, nil
+	}
 	return "", fmt.Errorf("%s, %w; %s", Full, cmp.Or(problem, errors.New("which is not installed")), installAdvice())
 }
 
@@ -124,11 +127,15 @@ func checkSource(ctx context.Context, path string) error {
 	if other != own {
 		return fmt.Errorf("%s has version %.200s, and this program %s", path, other, own)
 	}
-	programs := []string{path}
+	return checkAge(cli.CloneDir(), path)
+}
+
+// checkAge returns an error if this program or one of the given programs is older than the source in clone.
+func checkAge(clone string, programs ...string) error {
 	if self, err := os.Executable(); err == nil && !strings.Contains(self, "go-build") { // go run has just checked it
 		programs = append(programs, self)
 	}
-	file, changed := newestSource(cli.CloneDir())
+	file, changed := newestSource(clone)
 	for _, program := range programs {
 		if info, err := os.Stat(program); err == nil && info.ModTime().Before(changed) {
 			return fmt.Errorf("%s is older than %s", program, file)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -12,15 +13,15 @@ import (
 )
 
 // librarySubject returns a lib:NAME subject. It needs no trust, because its program is [Full].
-func librarySubject(ctx context.Context, name, backend string) (subjects.Subject, error) {
+func librarySubject(ctx context.Context, name, backendName string) (subjects.Subject, error) {
 	l, err := libraries.Find(name)
 	if err != nil {
 		return subjects.Subject{}, err
 	}
-	if backend != l.Backend {
-		return subjects.Subject{}, fmt.Errorf("subject %s needs --backend %s, not %s", name, l.Backend, backend)
+	if backend.StandsFor(backendName) != l.Backend {
+		return subjects.Subject{}, fmt.Errorf("subject %s needs --backend %s, not %s", name, l.Backend, backendName)
 	}
-	full, err := FindFull(ctx)
+	full, err := needFull(ctx)
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("subject %s needs %w", name, err)
 	}
@@ -33,13 +34,13 @@ func librarySubject(ctx context.Context, name, backend string) (subjects.Subject
 }
 
 // Peers returns the names of the subjects to compare with the reference lock on a backend.
-func Peers(backend string) []string {
-	if backend == "nats" {
+func Peers(backendName string) []string {
+	if backendName == "nats" {
 		return []string{models.NATSLock().Name}
 	}
 	var names []string
 	for _, l := range libraries.All() {
-		if l.Backend == backend {
+		if l.Backend == backend.StandsFor(backendName) {
 			names = append(names, l.Name)
 		}
 	}

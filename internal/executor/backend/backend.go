@@ -68,10 +68,30 @@ type Kind struct {
 	// where to find it. Attach is nil if the backend does not support clients in child processes.
 	Attach func(ctx context.Context, s subject.Server, o Options) (store lock.Store, hangUp func(), err error)
 	// Restarts reports whether the server can be stopped and started again with Faults.Stop and
-	// Faults.Start. If Restarts is nil, the server cannot be restarted.
+	// Faults.Start. If Restarts is nil, the server cannot be restarted. If it returns false, the reason
+	// is that the server is not a child process; see [Kind.Foreign].
 	Restarts func() bool
 	// Open finds or starts the server, and creates the namespace. It gives up when ctx ends.
 	Open func(ctx context.Context, o Options) (Instance, error)
+}
+
+// Foreign reports whether the server runs outside this process and its children: it is the user's, or it
+// is in Docker. Such a server has the host's clock, and several Instances may have the same one.
+func (k Kind) Foreign() bool { return k.Restarts != nil && !k.Restarts() }
+
+// The names of the two backends whose server is a Kubernetes API server.
+const (
+	Kubernetes  = "kubernetes"
+	KindCluster = "kind" // always a cluster in Docker, which the program kind creates
+)
+
+// StandsFor returns the backend as which clients know the named one. That is the named backend
+// itself, unless it is only another way to get the same kind of server.
+func StandsFor(name string) string {
+	if name == KindCluster {
+		return Kubernetes
+	}
+	return name
 }
 
 // Values of Kind.Protocol.

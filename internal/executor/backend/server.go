@@ -44,10 +44,11 @@ func Server(name, address string, more ...string) Kind {
 		summary = "servers at " + strings.Join(addresses, ", ")
 	}
 	return Kind{
-		Name:    name,
-		Summary: summary,
-		Faults:  LibraryFaults,
-		NoStore: true,
+		Name:     name,
+		Summary:  summary,
+		Faults:   LibraryFaults,
+		NoStore:  true,
+		Restarts: func() bool { return false },
 		Open: func(ctx context.Context, _ Options) (Instance, error) {
 			if err := checkAddresses(addresses); err != nil {
 				return nil, err

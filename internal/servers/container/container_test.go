@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -52,31 +51,41 @@ func waitRemoved(t *testing.T, engine *dockerClient, id string) {
 	t.Fatal("still there: " + id)
 }
 
+// inOwnProcess reports whether this process was started for the test t. Otherwise it runs t in a new process, with
+// more variables. Testcontainers searches for the engine only once in each process.
+func inOwnProcess(t *testing.T, variables ...string) bool {
+	t.Helper()
+	const marker = "LOCKPROOF_TEST_OWN_PROCESS"
+	if os.Getenv(marker) != "" {
+		return true
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(append(os.Environ(), marker+"=1", local.DockerVariable+"="), variables...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+	return false
+}
+
 func TestDockerEngineMissing(t *testing.T) {
-	silent, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil {
-		t.Fatal(err)
+	const socket = "/nonexistent/docker.sock"
+	if !inOwnProcess(t, "DOCKER_HOST=unix://"+socket) {
+		return
 	}
-	defer silent.Close()
-	for _, c := range []struct{ name, docker, host, want string }{
-		{"switched off", "off", "", "LOCKPROOF_DOCKER"},
-		{"no socket", "", "unix:///nonexistent/docker.sock", "/nonexistent/docker.sock"},
-		{"no such address", "require", "no such thing", "no such thing"},
-		{"a socket that is silent", "", "unix://" + silent.Addr().String(), "no Docker engine responds"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Setenv("LOCKPROOF_DOCKER", c.docker)
-			t.Setenv("DOCKER_HOST", c.host)
-			_, err := dynamoDBImage.startContainer(t.Context())
-			var missing *local.MissingError
-			if !errors.As(err, &missing) || missing.Server != "dynamodb" || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
-				t.Errorf("want one line of a MissingError with %q, got %v", c.want, err)
-			}
-		})
+	if engine, err := dynamoDBImage.engine(t.Context()); err == nil {
+		_ = engine.Close()
+		t.Skip("testcontainers has found this host's engine")
 	}
-	t.Setenv("LOCKPROOF_DOCKER", "off")
-	if err := dynamoDBImage.pull(t.Context(), func(string) {}); !local.IsMissing(err) {
-		t.Errorf("want a MissingError, got %v", err)
+	for docker, want := range map[string]string{"off": local.DockerVariable, "": socket, "require": socket} {
+		t.Setenv(local.DockerVariable, docker)
+		_, err := dynamoDBImage.startContainer(t.Context())
+		missing, ok := errors.AsType[*local.MissingError](err)
+		if !ok || missing.Server != "dynamodb" || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("want one line of a MissingError with %q, got %v", want, err)
+		}
+		if err := dynamoDBImage.pull(t.Context(), func(string) {}); !local.IsMissing(err) {
+			t.Errorf("want a MissingError, got %v", err)
+		}
 	}
 }
 

@@ -8,8 +8,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -22,40 +20,34 @@ import (
 )
 
 const (
-	// dockerPingTimeout bounds the check for an engine, which normally takes milliseconds.
-	dockerPingTimeout = 2 * time.Second
-	ryukVariable      = "TESTCONTAINERS_RYUK_DISABLED"
+	// engineTimeout bounds the search for an engine, which normally takes milliseconds.
+	engineTimeout = 10 * time.Second
+	ryukVariable  = "TESTCONTAINERS_RYUK_DISABLED"
 )
 
 // dockerClient talks to the engine that testcontainers uses.
 type dockerClient = testcontainers.DockerClient
 
 // engine returns a client of the local Docker engine, which the caller must close. Without a
-// usable engine it returns a *MissingError within two seconds, or immediately if there is no
-// socket.
+// usable engine it returns a *MissingError.
 func (i image) engine(ctx context.Context) (*dockerClient, error) {
 	if os.Getenv(local.DockerVariable) == "off" {
 		return nil, i.missing("Docker is disabled by "+local.DockerVariable, "unset "+local.DockerVariable)
 	}
-	caller := ctx
-	ctx, cancel := context.WithTimeout(ctx, dockerPingTimeout)
+	// Testcontainers searches once, and keeps the result for the life of the process. So the end of one
+	// caller's context must not end the search.
+	search, cancel := context.WithTimeout(context.WithoutCancel(ctx), engineTimeout)
 	defer cancel()
-	host, err := findEngine(ctx)
-	if caller.Err() != nil {
-		return nil, context.Cause(caller)
-	}
+	engine, err := testcontainersClient(search)
 	if err != nil {
 		return nil, i.missing("no Docker engine responds ("+oneLine(err)+")", "start Docker")
 	}
-	if !isLocalHost(host) {
+	if host := engine.DaemonHost(); !isLocalHost(host) {
+		_ = engine.Close()
 		return nil, i.missing("the Docker engine at "+host+" is remote, and publishes ports on its own loopback interface",
 			"set "+i.variable+" to a server that you started there")
 	}
-	engine, err := testcontainersClient(ctx)
-	if err != nil {
-		return nil, i.wrapError(err)
-	}
-	if insideContainer(ctx, engine) {
+	if insideContainer(search, engine) {
 		_ = engine.Close()
 		return nil, i.missing("this process runs in a container and cannot reach ports published on loopback",
 			"set "+i.variable+" to a server that it can reach")
@@ -74,60 +66,6 @@ func (i image) wrapError(err error) error {
 		return nil
 	}
 	return fmt.Errorf("servers: %s in Docker: %w (set %s=off to run without Docker)", i.server, err, local.DockerVariable)
-}
-
-// findEngine returns the address of the first engine that responds. Testcontainers searches
-// the same places, but has no timeout and caches a failure for the life of the process.
-func findEngine(ctx context.Context) (string, error) {
-	hosts := dockerHosts()
-	if len(hosts) == 0 {
-		return "", errors.New("no socket was found, and DOCKER_HOST is not set")
-	}
-	var failed []error
-	for _, host := range hosts {
-		if err := ping(ctx, host); err != nil {
-			failed = append(failed, fmt.Errorf("%s: %w", host, err))
-			continue
-		}
-		return host, nil
-	}
-	return "", errors.Join(failed...)
-}
-
-func ping(ctx context.Context, host string) error {
-	c, err := client.New(client.FromEnv, client.WithHost(host))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	_, err = c.Ping(ctx, client.PingOptions{})
-	return err
-}
-
-// dockerHosts returns DOCKER_HOST if it is set, and otherwise those of the usual rootful and
-// rootless sockets that exist.
-func dockerHosts() []string {
-	if host := os.Getenv(client.EnvOverrideHost); host != "" {
-		return []string{host}
-	}
-	if runtime.GOOS == "windows" {
-		return []string{client.DefaultDockerHost}
-	}
-	sockets := []string{strings.TrimPrefix(client.DefaultDockerHost, "unix://")}
-	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
-		sockets = append(sockets, filepath.Join(dir, "docker.sock"))
-	}
-	if home, err := os.UserHomeDir(); err == nil {
-		sockets = append(sockets, filepath.Join(home, ".docker", "run", "docker.sock"), filepath.Join(home, ".docker", "desktop", "docker.sock"))
-	}
-	sockets = append(sockets, fmt.Sprintf("/run/user/%d/docker.sock", os.Getuid()))
-	var hosts []string
-	for _, socket := range sockets {
-		if _, err := os.Stat(socket); err == nil {
-			hosts = append(hosts, "unix://"+socket)
-		}
-	}
-	return hosts
 }
 
 // insideContainer reports whether this process runs in a container of the engine that does not
@@ -158,7 +96,7 @@ func isLocalHost(host string) bool {
 // testcontainersMu guards the settings that testcontainers reads once.
 var testcontainersMu sync.Mutex
 
-// testcontainersClient connects as testcontainers does, but without logging or Ryuk. Ryuk
+// testcontainersClient lets testcontainers find the engine, but turns off its logging and Ryuk. Ryuk
 // reaps orphaned containers, but needs another image and the engine's socket, and ours exit by
 // themselves (see containerScript). Testcontainers reads this setting only from the
 // environment, once per process. A value set by the user is kept.

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,17 +25,8 @@ func TestKindMissing(t *testing.T) {
 	}
 }
 
-// kind would pull the image by itself.
+// kind would pull the image by itself. The engine is named where only testcontainers looks.
 func TestKindNeedsImage(t *testing.T) {
-	const childVariable = "LOCKPROOF_TEST_KIND"
-	if os.Getenv(childVariable) != "" {
-		onlyInPath(t, "kind", "exit 1")
-		_, err := startKindCluster(t.Context())
-		if !local.IsMissing(err) || !strings.Contains(err.Error(), "docker pull "+kindNode) {
-			t.Errorf("want a MissingError that names the image, got %v", err)
-		}
-		return
-	}
 	withoutImages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasSuffix(r.URL.Path, "/_ping") && !strings.HasSuffix(r.URL.Path, "/info") {
 			w.WriteHeader(http.StatusNotFound)
@@ -44,11 +34,18 @@ func TestKindNeedsImage(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	}))
 	defer withoutImages.Close()
-	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$") // testcontainers keeps its first engine
-	host := "tcp://" + withoutImages.Listener.Addr().String()
-	cmd.Env = append(os.Environ(), childVariable+"=1", local.DockerVariable+"=", "DOCKER_HOST="+host)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+	home := t.TempDir()
+	properties := "tc.host=tcp://" + withoutImages.Listener.Addr().String()
+	if err := os.WriteFile(filepath.Join(home, ".testcontainers.properties"), []byte(properties), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !inOwnProcess(t, "HOME="+home, "DOCKER_HOST=") {
+		return
+	}
+	onlyInPath(t, "kind", "exit 1")
+	_, err := startKindCluster(t.Context())
+	if !local.IsMissing(err) || !strings.Contains(err.Error(), "docker pull "+kindNode) {
+		t.Errorf("want a MissingError that names the image, got %v", err)
 	}
 }
 
@@ -61,7 +58,6 @@ func TestKindIsRequiredWithDocker(t *testing.T) {
 	t.Setenv("KUBEBUILDER_ASSETS", dir)
 	t.Setenv("KUBECONFIG", "")
 	t.Setenv(local.DockerVariable, "require")
-	t.Setenv("DOCKER_HOST", "unix:///nonexistent/docker.sock")
 	_, start := Start(t.Context(), "kubernetes")
 	k, _ := local.FindKind(Kinds(), "kubernetes")
 	_, source := k.Source(t.Context())

@@ -13,17 +13,20 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/lockproof/lockproof/internal/executor/backend"
 )
 
-// kindKubernetes creates a cluster with kind, which takes a minute.
+// kindKubernetes returns the cluster of this process, which it creates with kind if there is none. That takes a minute.
 func kindKubernetes(ctx context.Context) (*Server, error) {
-	cluster, err := startKindCluster(ctx)
+	release := KeepCluster()
+	cluster, err := theCluster.get(ctx)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, release())
 	}
-	s := &Server{url: cluster.Kubeconfig(), stop: cluster.Stop}
-	if err := s.identify(ctx, kindImage.server, s.url); err != nil {
-		return nil, errors.Join(err, cluster.Stop())
+	s := &Server{url: cluster.Kubeconfig(), stop: release, shared: true}
+	if err := s.identify(ctx, backend.KindCluster, s.url); err != nil {
+		return nil, errors.Join(err, release())
 	}
 	s.description = cluster.Describe()
 	return s, nil

@@ -19,6 +19,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
+	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/servers/connect"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -27,35 +28,34 @@ import (
 // identifyTimeout bounds the first requests to a server that is not a child process.
 const identifyTimeout = time.Minute
 
-// Kinds is like local.Kinds, but Find and Install fall back on Docker.
+// Kinds is like local.Kinds, but Find and Install fall back on Docker. It also has the cluster that kind creates.
 func Kinds() []local.Kind {
 	kinds := local.Kinds()
 	for n, k := range kinds {
-		for _, i := range append(images(), kindImage) {
+		if k.Name == backend.Kubernetes {
+			kinds[n] = withFallback(k, kindSource, installKind)
+		}
+		for _, i := range images() {
 			if i.server == k.Name {
-				kinds[n] = i.asFallback(k)
+				kinds[n] = withFallback(k, i.source, i.pull)
 			}
 		}
 	}
-	return kinds
+	return append(kinds, local.Kind{Name: backend.KindCluster, Optional: true, Find: kindSource, Install: installKind})
 }
 
-// asFallback returns k with the image in place of a server that is not installed.
-func (i image) asFallback(k local.Kind) local.Kind {
+// withFallback returns k with Docker in place of a server that is not installed. source and pull are the Find and the
+// Install of Docker.
+func withFallback(k local.Kind, source func(context.Context) (string, error), pull func(context.Context, func(string)) error) local.Kind {
 	find, install := k.Find, k.Install
-	k.Find = func(ctx context.Context) (string, error) {
-		if i.server == kindImage.server {
-			return orDocker(ctx, find, kindSource)
-		}
-		return orDocker(ctx, find, i.source)
-	}
+	k.Find = func(ctx context.Context) (string, error) { return orDocker(ctx, find, source) }
 	k.Install = func(ctx context.Context, progress func(string)) error {
 		_, err := orDocker(ctx, func(ctx context.Context) (string, error) {
 			if install == nil {
 				return find(ctx)
 			}
 			return "", install(ctx, progress)
-		}, func(ctx context.Context) (string, error) { return "", i.pull(ctx, progress) })
+		}, func(ctx context.Context) (string, error) { return "", pull(ctx, progress) })
 		return err
 	}
 	return k
@@ -86,6 +86,7 @@ type Server struct {
 	kubeconfig           *rest.Config   // set if a Kubernetes cluster is known by its kubeconfig file
 	process              *local.Process // nil unless it is a child process
 	stop                 func() error   // nil for an external server
+	shared               bool           // set for the cluster of kind, which Stop leaves to its other users
 }
 
 // driver is what package local does not know about a kind of server.
@@ -100,6 +101,7 @@ var drivers = map[string]driver{
 	"dynamodb":   {"http://%s", (*Server).askDynamoDB},
 	"etcd":       {"%s", (*Server).askEtcd},
 	"firestore":  {"%s", (*Server).askFirestore},
+	"kind":       {"https://%s", (*Server).askKubernetes},
 	"kubernetes": {"https://%s", (*Server).askKubernetes},
 	"mongodb":    {"mongodb://%s/?directConnection=true", (*Server).askMongoDB},
 	"postgres":   {local.PostgresURL("%s"), (*Server).askPostgres},
@@ -112,6 +114,9 @@ func Start(ctx context.Context, name string) (*Server, error) {
 	if drivers[name].ask == nil {
 		return nil, fmt.Errorf("servers: there is no SDK for %q; use package local", name)
 	}
+	if name == backend.KindCluster {
+		return kindKubernetes(ctx)
+	}
 	if url := os.Getenv(k.Variable); url != "" {
 		s := &Server{url: url}
 		return s, s.identify(ctx, name, k.Variable)
@@ -123,7 +128,7 @@ func Start(ctx context.Context, name string) (*Server, error) {
 		}
 		return Child(name, p), nil
 	}
-	if name == kindImage.server {
+	if name == backend.Kubernetes {
 		return orDocker(ctx, child, kindKubernetes)
 	}
 	for _, i := range images() {
@@ -191,6 +196,9 @@ func (s *Server) Local() *local.Process { return s.process }
 
 // External reports whether somebody else started the server.
 func (s *Server) External() bool { return s.stop == nil }
+
+// Shared reports whether the server may outlive Stop, so that its user must remove its own data.
+func (s *Server) Shared() bool { return s.shared || s.External() }
 
 // Stop stops a server started by this process, waits for it to exit and deletes its
 // temporary data. It is idempotent, and does nothing to an external server.

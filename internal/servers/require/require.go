@@ -26,7 +26,7 @@ const variable = "LOCKPROOF_REQUIRE"
 // build tag leaves out. Package sdk, which imports this one, tests that none is missing.
 var names = []string{
 	"consul", "docker", "docstore", "docstore-dynamodb", "docstore-firestore", "docstore-mem", "dynamodb", "etcd",
-	"file", "firestore", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb",
+	"file", "firestore", "kind", "kubernetes", "kubernetes-annotation", "mariadb", "memory", "mongodb",
 	"nats", "nats-cluster", "none", "pgbouncer", "postgres", "redis", "redis-quorum", "redis-replica", "s3",
 	"zookeeper",
 	// Not servers, but tests are skipped without them too:

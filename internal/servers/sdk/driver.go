@@ -38,6 +38,7 @@ type driver struct {
 var drivers = map[string]driver{
 	"dynamodb":              {dial: dialDynamoDB, openTimeout: dialTimeout},
 	"etcd":                  {dial: dialEtcd, openTimeout: dialTimeout},
+	"kind":                  {dial: layout(openLeases).dial, openTimeout: tlsTimeout},
 	"kubernetes":            {dial: layout(openLeases).dial, openTimeout: tlsTimeout},
 	"kubernetes-annotation": {dial: layout(openAnnotations).dial, openTimeout: tlsTimeout},
 	"mongodb":               {dial: dialMongoDB, openTimeout: slowTimeout},
@@ -104,11 +105,11 @@ func (d driver) start(ctx context.Context, k backend.Kind, o backend.Options) (b
 	if err != nil {
 		return nil, errors.Join(err, s.Stop())
 	}
-	if s.External() {
+	if s.Shared() {
 		drop := func(ctx context.Context) error {
 			return d.administer(ctx, s, o, func(c *client) task { return c.drop })
 		}
-		instance.Stop = func() error { return setup.WithAdminTimeout(drop) }
+		instance.Stop = func() error { return errors.Join(setup.WithAdminTimeout(drop), s.Stop()) }
 	}
 	return instance, nil
 }

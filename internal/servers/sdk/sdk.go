@@ -30,8 +30,14 @@ func Stores() []backend.Kind {
 	return slices.DeleteFunc(All(), func(k backend.Kind) bool { return k.NoStore })
 }
 
-// Backend is like servers.Backend.
+// Backend is like servers.Backend. A cluster that kind creates lasts until the end of the test.
 func Backend(t testing.TB, name string) backend.Kind {
 	t.Helper()
+	release := container.KeepCluster()
+	t.Cleanup(func() {
+		if err := release(); err != nil {
+			t.Error(err)
+		}
+	})
 	return setup.Backend(t, name, All(), container.Kinds())
 }

@@ -66,7 +66,7 @@ func (c FailoverConfig) applicationFuncs(ctx context.Context, kind history.Kind)
 	}
 	share := limiter.New().NewShare()
 	return func(s scenario.Scenario) (*executor.Result, error) {
-		place, err := share.Wait(ctx, limiter.Request{Serial: replica.Collide(c.Subject.Application, s.Backend)})
+		place, err := share.Wait(ctx, limiter.Request{Serial: replica.Collide(c.Subject.Application, s.Backend, c.Backends)})
 		if err != nil {
 			return nil, err
 		}

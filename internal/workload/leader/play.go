@@ -79,7 +79,7 @@ func newGroup(app *subjects.Application, s scenario.Scenario) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	if app.Work == "" && s.Backend != replica.Kubernetes {
+	if app.Work == "" && backend.StandsFor(s.Backend) != backend.Kubernetes {
 		return nil, fmt.Errorf("%w: on this backend, --work must say which lines of output, or which requests, are work; "+
 			"for a scheduler or a queue, use --task", executor.ErrSetup)
 	}

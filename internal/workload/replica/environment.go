@@ -129,13 +129,10 @@ func (s *site) newEnvironment(name string, via subject.Server) (*environment, er
 	e.variablePorts = slices.Concat(e.ports[1:], e.ports[:1])
 
 	// Create the directories and files that the variables refer to.
-	caFile := filepath.Join(dir, "ca.crt")
-	config := kubeconfig(s.scenario.Backend, address, via.Namespace, caFile, access)
-	err := errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700), os.WriteFile(e.values["kubeconfig"], config, 0o600))
-	if err == nil && access.PEM != nil {
-		err = os.WriteFile(caFile, []byte(access.PEM.Roots), 0o600)
+	if err := errors.Join(os.MkdirAll(home, 0o700), os.Mkdir(dir, 0o700)); err != nil {
+		return e, err
 	}
-	return e, err
+	return e, writeKubeconfig(e.values["kubeconfig"], s.scenario.Backend, via)
 }
 
 // ownVariables are set for every command, whatever the backend. They give each replica a name and a

@@ -12,7 +12,9 @@ import (
 )
 
 // SideBySide reports whether several runs of the application may be in progress at once.
-func (e *Planner) SideBySide() bool { return !Collide(e.Subject.Application, e.Scenario.Backend) }
+func (e *Planner) SideBySide() bool {
+	return !Collide(e.Subject.Application, e.Scenario.Backend, e.Backends)
+}
 
 // PreviewWith previews the probes in their order, with the profile m; see workload.Explorer.Preview. It
 // does nothing if a preview could not run beside the measurement.

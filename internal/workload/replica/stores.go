@@ -5,17 +5,17 @@ package replica
 // of all other stores at a closed port.
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
-
-// Kubernetes is the name of the Kubernetes backend.
-const Kubernetes = "kubernetes"
 
 // The type "store" says how applications usually find one kind of server. Its variables and settings
 // have the form NAME=VALUE, and the values may contain placeholders such as {address}.
@@ -76,7 +76,7 @@ var stores = map[string]store{
 		url:       "http://{address}",
 		variables: with(named("ETCD"), "ETCD_ENDPOINTS={address}", "ETCDCTL_ENDPOINTS={address}"),
 	},
-	Kubernetes: {
+	backend.Kubernetes: {
 		url:       "https://{address}",
 		variables: []string{"KUBECONFIG={kubeconfig}", "KUBERNETES_MASTER={url}"},
 		settings:  []string{"POD_NAMESPACE={namespace}"},
@@ -124,7 +124,7 @@ var stores = map[string]store{
 // storeOf returns the store of a backend. It returns the zero store if the kind of server is unknown,
 // as it is for a backend such as tcp://db:5432.
 func storeOf(backendName string) store {
-	kind, _, _ := strings.Cut(backendName, "-")
+	kind, _, _ := strings.Cut(backend.StandsFor(backendName), "-")
 	return stores[kind]
 }
 
@@ -136,29 +136,49 @@ const (
 	closedAddress          = closedHost + ":" + closedPort
 )
 
-// kubeconfig returns the contents of a kubeconfig file with a single cluster. If the server uses
-// TLS, the caller must write the root certificates to caFile.
+// The files beside a kubeconfig file that have its certificates. Some clients cannot read certificates that are
+// embedded in the kubeconfig file. Giving both forms is no option, because client-go rejects that.
+const (
+	rootsFile       = "ca.crt"
+	certificateFile = "client.crt"
+	keyFile         = "client.key"
+)
+
+// writeKubeconfig writes a kubeconfig file with a single cluster to path. If the server uses TLS, it also writes the
+// root certificates, and the client's own certificate if the server asks for one.
 //
-// The cluster has the given address if the backend could be a Kubernetes API server. That is so if
+// The cluster has the address of via if the backend could be a Kubernetes API server. That is so if
 // the backend uses TLS, or if its name begins with "kubernetes" or "tcp://". Otherwise the cluster
 // has closedAddress.
-func kubeconfig(backendName, address, namespace, caFile string, access subject.Credentials) []byte {
+func writeKubeconfig(path, backendName string, via subject.Server) (err error) {
 	type object = map[string]any
+	write := func(name, text string) string {
+		file := filepath.Join(filepath.Dir(path), name)
+		err = errors.Join(err, os.WriteFile(file, []byte(text), 0o600))
+		return file
+	}
+	address := cmp.Or(via.Addresses...)
 	cluster := object{"server": "http://" + closedAddress}
+	user := object{"token": via.Token}
 	switch {
-	case access.PEM != nil:
-		// Refer to the certificates by file name, because some clients cannot read certificates
-		// that are embedded in a kubeconfig file. Giving both forms is no option: client-go rejects
-		// that.
-		cluster = object{"server": "https://" + address, "certificate-authority": caFile}
-	case strings.HasPrefix(backendName, Kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
+	case via.PEM != nil:
+		cluster = object{"server": "https://" + address, "certificate-authority": write(rootsFile, via.PEM.Roots)}
+		if via.PEM.Certificate != "" {
+			user["client-certificate"] = write(certificateFile, via.PEM.Certificate)
+			user["client-key"] = write(keyFile, via.PEM.Key)
+		}
+	case strings.HasPrefix(backend.StandsFor(backendName), backend.Kubernetes), strings.HasPrefix(backendName, backend.TCPPrefix):
 		cluster = object{"server": "http://" + address}
 	}
+	if via.Token == "" && user["client-key"] != nil {
+		delete(user, "token") // some clients would send it although it is empty
+	}
 	listOf := func(kind string, value object) []object { return []object{{"name": "locksim", kind: value}} }
-	file, _ := json.Marshal(object{ // maps, slices and strings always marshal without an error
+	config, _ := json.Marshal(object{ // maps, slices and strings always marshal without an error
 		"apiVersion": "v1", "kind": "Config", "current-context": "locksim",
-		"clusters": listOf("cluster", cluster), "users": listOf("user", object{"token": access.Token}),
-		"contexts": listOf("context", object{"cluster": "locksim", "user": "locksim", "namespace": namespace}),
+		"clusters": listOf("cluster", cluster), "users": listOf("user", user),
+		"contexts": listOf("context", object{"cluster": "locksim", "user": "locksim", "namespace": via.Namespace}),
 	})
-	return file
+	write(filepath.Base(path), string(config))
+	return err
 }

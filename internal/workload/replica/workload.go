@@ -45,7 +45,7 @@ type player struct {
 }
 
 func (p player) Lane(script.Probe) workload.Lane {
-	if Collide(p.setting.Subject.Application, p.setting.Backend) {
+	if Collide(p.setting.Subject.Application, p.setting.Backend, p.setting.Backends) {
 		return workload.ServerLane
 	}
 	return workload.MainLane
@@ -53,9 +53,10 @@ func (p player) Lane(script.Probe) workload.Lane {
 
 // Collide reports whether the probes of app on the named backend must run one at a time.
 //
-// If the backend is an address, such as tcp://db:5432, Lockproof starts no server, and all probes use
-// the one at that address. Replicas of different probes would then compete for the same lock or tasks.
-// They do not if the command has the placeholder {lock}, because it becomes a different name in each probe.
-func Collide(app *subjects.Application, backendName string) bool {
-	return strings.HasPrefix(backendName, backend.TCPPrefix) && !strings.Contains(strings.Join(app.Command, " "), "{lock}")
+// All probes may have the same server, such as the one at tcp://db:5432 or the cluster that kind has created.
+// Replicas of different probes would then compete for the same lock or tasks. They do not if the command has the
+// placeholder {lock}, because it becomes a different name in each probe.
+func Collide(app *subjects.Application, backendName string, backends []backend.Kind) bool {
+	k, _ := backend.Find(backends, backendName) // playing a probe reports an unknown one
+	return k.Foreign() && !strings.Contains(strings.Join(app.Command, " "), "{lock}")
 }
