@@ -138,7 +138,7 @@ With --renew it is for the lock alone, which can then survive longer.
 
 Tune measures a ttl of 2s, predicts which one meets the needs, and measures that
 too. A setting takes about eight times its ttl, and the final trial three.
-With --survive, the final trial repeats each outage 16 times and takes 24 ttl.`,
+With --survive, the final trial repeats each outage 30 times and takes 45 ttl.`,
 		Example: `  lockbench tune --max-failover 15s --survive 5s
   lockbench tune --backend kubernetes --subject lib:client-go --ttl 15s
   lockbench tune --backend sim --survive 1m --latency 30ms`,

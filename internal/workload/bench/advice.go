@@ -45,6 +45,13 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.remark = result.Refuted
 		return t.reject(fmt.Sprintf("No advice: in the final trial of ttl %s, %s.", best.ttl, refutation)), nil
 	}
+	if t.trialOverloaded || best.undisturbed.overloaded() {
+		// A stall can also help a lock to pass, for example by delaying the waiter or the server's expiry.
+		t.Incomplete = true
+		t.marked = best
+		t.remark = result.Nearest
+		return "Unknown, because the host was overloaded. Nothing confirms " + best.describe(""), nil
+	}
 
 	// The final trial has confirmed the setting. Add it to the result as text that the user can
 	// paste into a configuration.
@@ -60,6 +67,10 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		verb = "Use "
 		t.marked = best
 		t.remark = result.Advised
+	}
+	if t.Needs.Survive == 0 && best.survives > 0 {
+		// Two trials say little about a lock that retries after random delays; see finalOutages.
+		return verb + best.describe("") + " A final trial has confirmed only the failover; pass --survive to confirm an outage.", nil
 	}
 	return verb + best.describe(", confirmed by a final trial"), nil
 }

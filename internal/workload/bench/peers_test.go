@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -57,6 +58,26 @@ func TestOverloadedFiguresAreNotTheAnswer(t *testing.T) {
 	}
 	if got := failoverAnswer(b.Cells); !strings.Contains(got, "overloaded") {
 		t.Error(got)
+	}
+}
+
+func TestOverloadedTrialConfirmsNothing(t *testing.T) {
+	for name, overload := range map[string]func(*tuner){
+		"":                func(*tuner) {},
+		"the search":      func(t *tuner) { t.measured[0].undisturbed.stalled = 24 * time.Hour },
+		"the final trial": func(t *tuner) { t.trialOverloaded = true },
+	} {
+		c := TuneConfig{Target: Target{Subject: reference.Subject(), Backend: "sim"}, Needs: result.Needs{Survive: time.Second / 2}}
+		tuner := &tuner{benchmark: newBenchmark(result.Tune, c.Target), c: c}
+		tuner.Needs = c.Needs
+		if _, err := tuner.measure(t.Context(), c.with(3*time.Second, Renewal{Divisor: defaultDivisor})); err != nil {
+			t.Fatal(err)
+		}
+		overload(tuner)
+		answer, err := tuner.advise(t.Context())
+		if calm := name == ""; err != nil || strings.Contains(answer, "confirmed") != calm || tuner.Incomplete == calm {
+			t.Errorf("overloaded in %q: %s, %v", name, answer, err)
+		}
 	}
 }
 

@@ -77,8 +77,8 @@ const (
 	// finalOutages is how often the final trial repeats each kind of outage (such as a partition or
 	// a pause) if the user has set Needs.Survive. Many repetitions are needed, because survival is a
 	// matter of chance for a lock with random retry delays. A holder that loses its lock in one
-	// outage out of five survives all 16 with a probability of only 3%.
-	finalOutages = 16
+	// outage out of ten survives all 30 with a probability of only 4%.
+	finalOutages = 30
 )
 
 // withMargin returns d lengthened by marginPercent.
@@ -228,6 +228,8 @@ type tuner struct {
 	// holder lost its lock or a failover was too slow in that round, the stalls may be to blame
 	// rather than the setting.
 	lastRound tally
+	// trialOverloaded is set if the host was overloaded in any round of the final trial.
+	trialOverloaded bool
 }
 
 // A series is a list of measured settings.
@@ -362,6 +364,7 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 			endRound := s.timing(&t.lastRound)
 			err = s.runRound(set, trials)
 			endRound()
+			t.trialOverloaded = t.trialOverloaded || t.lastRound.overloaded()
 			refutation = set.refutation(length)
 		}
 		return err
