@@ -56,6 +56,11 @@
 //	latency       uncontended, uncontended_healed, contended, hand_off, failover:
 //	              count, p50_ns, p90_ns, p99_ns, max_ns
 //
+// A run in a comparison of stores ([Comparison]) also has:
+//
+//	comparison    faults: the name of the group; condition: the fault during the benchmarks;
+//	              acquire, failover: samples, median_ns, max_ns, overloaded
+//
 // Probes add:
 //
 //	library       the subject's description of itself

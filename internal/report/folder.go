@@ -65,12 +65,12 @@ func (s *Section) fill(temp string) error {
 		if e.Folder == "" || e.Folder == "." {
 			continue
 		}
-		if err := s.fillSubfolder(temp, e.Folder, e.Run); err != nil {
+		if err := f.fillSubfolder(temp, e.Folder, &Section{Result: e.Run, Rerun: s.Rerun}); err != nil {
 			return err
 		}
 	}
 	if r := s.undecidedProbe(); r != nil {
-		if err := s.fillSubfolder(temp, undecidedFolder, r); err != nil {
+		if err := f.fillSubfolder(temp, undecidedFolder, &Section{Result: r, Rerun: s.Rerun}); err != nil {
 			return err
 		}
 	}
@@ -78,10 +78,9 @@ func (s *Section) fill(temp string) error {
 	return nil
 }
 
-// fillSubfolder writes the record and the page of one probe into a new folder in temp.
-func (s *Section) fillSubfolder(temp, name string, r *executor.Result) error {
-	f := &s.Folder
-	sub := Section{Result: r, Rerun: s.Rerun, Folder: Folder{Dir: filepath.Join(f.Dir, name)}}
+// fillSubfolder writes the record and the page of sub into a new folder in temp, and sets sub.Folder.
+func (f *Folder) fillSubfolder(temp, name string, sub *Section) error {
+	sub.Folder = Folder{Dir: filepath.Join(f.Dir, name)}
 	if err := os.Mkdir(filepath.Join(temp, name), 0o755); err != nil {
 		return withoutPath(err)
 	}

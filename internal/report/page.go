@@ -66,12 +66,17 @@ func HTML(w io.Writer, s Section) error {
 		text, _ := r.Scenario.Encode() // the page can do without it
 		p.Scenario = string(text)
 	}
-	t, err := template.New("").Funcs(template.FuncMap{"time": story.Time, "tone": tone}).Parse(pageTemplate)
+	return renderPage(w, "run", p)
+}
+
+// renderPage writes the page of the named template. It writes nothing if the template fails.
+func renderPage(w io.Writer, name string, data any) error {
+	t, err := template.New("run").Funcs(template.FuncMap{"time": story.Time, "tone": tone}).Parse(pageTemplate)
 	if err != nil {
 		return fmt.Errorf("report template: %w", err)
 	}
 	var b bytes.Buffer
-	if err := t.Execute(&b, p); err != nil {
+	if err := t.ExecuteTemplate(&b, name, data); err != nil {
 		return fmt.Errorf("report: %w", err)
 	}
 	_, err = w.Write(b.Bytes())
@@ -83,7 +88,7 @@ func tone(label any) string {
 	return map[string]string{
 		"ok": "ok", "violation": "violation", "unknown": "unknown", "undecided": "unknown", "unconfirmed": "unknown", "warning": "unknown",
 		"limitation": "noted", "accepted": "na", "not reached": "na", "no takeover": "na",
-		"not checked": "na", "informational": "na",
+		"not checked": "na", "not run": "na", "informational": "na",
 	}[fmt.Sprint(label)]
 }
 

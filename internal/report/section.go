@@ -30,6 +30,8 @@ type Section struct {
 	NotTested []string
 	// Repeat is the command that runs the same seeds again. It is set if the first was drawn at random.
 	Repeat string
+	// Row is set if the section is a run in a comparison of stores.
+	Row *Row
 }
 
 // NotRun describes a section that could not be run or was interrupted before it had a result.
@@ -103,6 +105,9 @@ func (s Section) view() *view {
 	}
 	if s.Mismatch != "" {
 		v.Verdict, v.Outcome = verdict.Unknown, "this is not the run that was recorded: "+s.Mismatch
+	}
+	if s.Row != nil {
+		s.Row.addTo(v)
 	}
 	v.Sample, v.Repeat, v.Outcome = s.Sample(), s.Repeat, clean(v.Outcome)
 	v.Warnings, v.Notes, v.NotTested = cleanAll(v.Warnings), cleanAll(v.Notes), cleanAll(slices.Concat(v.NotTested, s.NotTested))

@@ -54,6 +54,7 @@ type overview struct {
 	TTL         time.Duration `json:"ttl_ns,omitempty"`
 	TraceHash   string        `json:"trace_hash,omitempty"`
 	WallSeconds float64       `json:"wall_seconds"`
+	Row         *Row          `json:"comparison,omitempty"`
 }
 
 // A table has rows of text. With a Header, all columns but the first are numbers. Without, the last one is prose.

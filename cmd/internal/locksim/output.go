@@ -150,9 +150,33 @@ func (o *output) finish(sections []report.Section) error {
 		sections[i].Repeat = o.repeat
 		o.addError(o.writeFolder(&sections[i]))
 	}
+	o.addError(report.Terminal(o.stdout, o.terminalOptions(), sections...))
+	return o.conclude(sections)
+}
+
+// finishComparison is like finish, for the sections of a comparison of stores. name is the default name of its folder.
+func (o *output) finishComparison(name string, sections []report.Section) error {
+	for i := range sections {
+		sections[i].Repeat = o.repeat
+	}
+	var folder report.Folder
+	if slices.ContainsFunc(sections, func(s report.Section) bool { return s.Row != nil }) {
+		var err error
+		folder, err = o.inFreeFolder(name, func(dir string) (report.Folder, error) { return report.WriteComparison(dir, sections) })
+		o.addError(err)
+	}
+	o.addError(report.Comparison(o.stdout, o.terminalOptions(), folder, sections...))
+	return o.conclude(sections)
+}
+
+func (o *output) terminalOptions() report.TerminalOptions {
 	options := terminalOptions(o.stdout)
 	options.Verbose, options.Told = o.flags.verbose, o.told
-	o.addError(report.Terminal(o.stdout, options, sections...))
+	return options
+}
+
+// conclude writes the result files, prints the errors, and returns the exit status.
+func (o *output) conclude(sections []report.Section) error {
 	o.write(sections)
 	o.addError(o.files.Close())
 	for _, p := range sections {
@@ -213,8 +237,7 @@ func (s *sink) write(errs []string, sections []report.Section) error {
 	return nil
 }
 
-// writeFolder writes the run folder of a section, if it has one, to --out or under a default name. If the name is
-// taken by another run, an input or another result of this command, it appends a number.
+// writeFolder writes the run folder of a section, if it has one.
 func (o *output) writeFolder(s *report.Section) (err error) {
 	var name string
 	if o.flags.noFolder {
@@ -227,6 +250,13 @@ func (o *output) writeFolder(s *report.Section) (err error) {
 	} else {
 		return nil
 	}
+	s.Folder, err = o.inFreeFolder(name, func(dir string) (report.Folder, error) { return report.WriteFolder(dir, *s) })
+	return err
+}
+
+// inFreeFolder calls write with --out, or else with the folder of the given name in runs. If that is taken by another
+// run, an input or another result of this command, it appends a number.
+func (o *output) inFreeFolder(name string, write func(dir string) (report.Folder, error)) (report.Folder, error) {
 	for n := 1; ; n++ {
 		dir := filepath.Clean(cmp.Or(o.flags.dir, filepath.Join("runs", name)))
 		if n > 1 {
@@ -235,9 +265,9 @@ func (o *output) writeFolder(s *report.Section) (err error) {
 		if o.files.Uses(dir) {
 			continue
 		}
-		s.Folder, err = report.WriteFolder(dir, *s)
+		folder, err := write(dir)
 		if !errors.Is(err, report.ErrOtherRun) || n >= 1000 {
-			return cmp.Or(err, s.Folder.Missing)
+			return folder, cmp.Or(err, folder.Missing)
 		}
 	}
 }

@@ -78,6 +78,10 @@ embedded NATS server under clock faults, partitions and latency. With --seed,
 --seeds, --budget or --faults it only simulates. With --backend it runs only on
 that backend.
 
+With a list in --backend, it compares those stores in one table, which takes
+about a minute for each. A row has the verdict, the acquire latency and the
+failover time under clock skew, partitions or latency.
+
 A seed determines the faults and every choice that the clients make. Use
 --workload to change what the clients do; see locksim list workload.
 
@@ -88,7 +92,8 @@ faults. A run on a real server lists the faults that it cannot inject.
 
 Every run starts from the same seed, unless you pass --seed random. Run then
 draws the first seed, and prints it with the command that repeats the run.`,
-		Example: `  locksim run --subject natslock --seeds 50
+		Example: `  locksim run --backend nats,dynamodb,kubernetes
+  locksim run --subject natslock --seeds 50
   locksim run --seed random --budget 5m --faults clock --junit results.xml
   locksim run --seeds 1000 --workload hold=30s,die=10%
   locksim run --backend nats --subject 'exec:python3 mylock.py'`,
@@ -97,7 +102,7 @@ draws the first seed, and prints it with the command that repeats the run.`,
 	}
 	fl := cmd.Flags()
 	f.registerSubject(fl)
-	fl.StringVar(&f.backend, "backend", "", backendUsage)
+	fl.StringVar(&f.backend, "backend", "", backendUsage+"; or several servers to compare, separated by commas")
 	f.registerSettings(fl)
 	f.seed.register(fl, "first seed; without --seeds or --budget, the only one")
 	fl.IntVar(&f.seeds, "seeds", defaultSeeds, "number of seeds, starting at --seed; 1 by default on a real server")
@@ -139,6 +144,9 @@ func registerWorkers(fl *pflag.FlagSet, workers *int) {
 func (f *runFlags) run(cmd *cobra.Command) error {
 	if err := cmp.Or(f.parseSubjects(), f.validate(cmd)); err != nil {
 		return err
+	}
+	if len(f.backends()) > 1 {
+		return f.compare(cmd)
 	}
 	if err := f.checkLinked(cmd.Context(), f.backend); err != nil { // before any file is opened
 		return err
@@ -200,7 +208,11 @@ func (f *runFlags) validate(cmd *cobra.Command) error {
 
 // validateCombination rejects flags that cannot be combined.
 func (f *runFlags) validateCombination(changed func(flag string) bool) error {
-	if f.backend != "" {
+	if len(f.backends()) > 1 {
+		if err := f.validateComparison(changed); err != nil {
+			return err
+		}
+	} else if f.backend != "" {
 		if err := lookup.CheckBackend(f.backend); err != nil {
 			return err
 		}
@@ -340,16 +352,21 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 	return scenarios
 }
 
-// runLive runs on a live backend.
-func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (section report.Section, err error) {
-	s, rate, err := f.base(backend, faults)
-	if err != nil {
-		return section, err
+// liveBase is like base for a real server. It also returns the subject.
+func (f *runFlags) liveBase(ctx context.Context, backend, faults string) (subject subjects.Subject, s scenario.Scenario, rate int64, err error) {
+	if s, rate, err = f.base(backend, faults); err != nil {
+		return subject, s, 0, err
 	}
 	s.TTL = cmp.Or(s.TTL, scenario.Duration(liveDefaultTTL))
 	s.Duration = cmp.Or(s.Duration, scenario.Duration(liveDefaultDuration))
 	s.Processes = f.processes || s.ImpliesProcesses()
-	subject, err := lookup.Subjects(cmd.Context(), s, lookup.Trusted)
+	subject, err = lookup.Subjects(ctx, s, lookup.Trusted)
+	return subject, s, rate, err
+}
+
+// runLive runs on a live backend.
+func (f *runFlags) runLive(cmd *cobra.Command, out *output, backend, faults string) (section report.Section, err error) {
+	subject, s, rate, err := f.liveBase(cmd.Context(), backend, faults)
 	if err != nil {
 		return section, err
 	}

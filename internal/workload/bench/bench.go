@@ -40,6 +40,9 @@ type Target struct {
 	Backend string
 	// Backends lists the kinds of server that are available.
 	Backends []backend.Kind
+	// Lab, if not nil, plays the benchmark on the server that it has open, and is left open. By
+	// default, the benchmark starts and stops a server of its own.
+	Lab *executor.Lab
 	// TTL is the length of the lease that the lock is asked for. Zero means DefaultTTL.
 	TTL time.Duration
 	// RenewEvery is how often the lock is asked to renew its lease. Zero means a third of the ttl.
@@ -96,7 +99,7 @@ func (t Target) progress(format string, args ...any) {
 type benchmark struct {
 	*result.Result
 	// lab starts the server and the clients. It keeps the server running from one call of
-	// benchmark.run to the next.
+	// benchmark.run to the next. It is not used for a Target that has a Lab.
 	lab executor.Lab
 }
 
@@ -111,7 +114,7 @@ func newBenchmark(kind result.Kind, t Target) *benchmark {
 // The parameter "skewed" lists the clients whose wall clocks that function may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
-	return b.lab.Run(ctx, executor.RunSpec{
+	return cmp.Or(t.Lab, &b.lab).Run(ctx, executor.RunSpec{
 		Subject:  t.Subject,
 		Scenario: t.scenario(n),
 		Skewed:   skewed,

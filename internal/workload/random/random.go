@@ -29,8 +29,18 @@ import (
 // adapter or the settings do not fit the lock, the error wraps executor.ErrSetup (see
 // [CheckSetup]).
 func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends ...backend.Kind) (*executor.Result, error) {
+	return Runner{Backends: backends}.runAndExplain(ctx, subject, s)
+}
+
+// RunIn is like [Run], but plays s on the server that lab has open, and leaves it open. Several
+// calls may run at once, because each run has locks of its own.
+func RunIn(ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
+	return Runner{Backends: lab.Backends, shared: lab}.runAndExplain(ctx, subject, s)
+}
+
+func (rn Runner) runAndExplain(ctx context.Context, subject subjects.Subject, s scenario.Scenario) (*executor.Result, error) {
 	watch := stopwatch.Start()
-	r, err := Runner{Backends: backends}.Run(ctx, subject, s)
+	r, err := rn.Run(ctx, subject, s)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +52,7 @@ func Run(ctx context.Context, subject subjects.Subject, s scenario.Scenario, bac
 		// in r.Scenario, so that it no longer matches the seed.
 		s = r.Scenario
 	}
-	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, backends); err != nil {
+	if err := CheckSetup(ctx, subject, r, r.Verdict.Properties, rn.Backends); err != nil {
 		return nil, err
 	}
 	r.Seeded = s.Seeded(subject)
@@ -84,6 +94,9 @@ type Runner struct {
 	// checker (world.LogOutline). A live run logs its requests in full whether or not LogRequests is
 	// set.
 	LogRequests bool
+
+	// shared, if not nil, plays the run, in place of a Lab for that run alone.
+	shared *executor.Lab
 }
 
 // Run runs the scenario s with the given subject, in the simulator or live as its backend requires,
@@ -106,15 +119,13 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 		promises: s.Promises(featured),
 		external: world.External(featured),
 	}}
-	for i := range s.Locks {
-		p.locks = append(p.locks, "lock-"+strconv.Itoa(i))
-	}
+	p.sharesServer = rn.shared != nil
 	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: p.play}
 	if rn.LogRequests {
 		spec.Log = world.LogCalls
 	}
 	lab := executor.Lab{Backends: rn.Backends, StuckAfter: rn.StuckAfter}
-	switch err := errors.Join(lab.Run(ctx, spec), lab.Close()); {
+	switch err := errors.Join(cmp.Or(rn.shared, &lab).Run(ctx, spec), lab.Close()); {
 	case errors.Is(err, sim.ErrStuck) && p.Driver != nil:
 		// The subject got stuck while p.play was running, so p.play never recorded a result.
 		// Getting stuck is a bug in the lock. It is reported as a violation and not as an error,
@@ -143,6 +154,8 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 // A player directs one random run from start to end, and keeps what the run has shown.
 type player struct {
 	generator
+	// sharesServer is set if other runs use the same namespace, so that the locks need unique names.
+	sharesServer bool
 	// result is the recorded run, or nil until the run has ended.
 	result *executor.Result
 	// facts are what the simulator or the live world saw beyond the history, such as the store's
@@ -162,6 +175,13 @@ type player struct {
 func (p *player) play(d *executor.Driver) error {
 	p.Driver = d
 	s := p.scenario
+	for i := range s.Locks {
+		name := "lock-" + strconv.Itoa(i)
+		if p.sharesServer {
+			name = d.NewLock()
+		}
+		p.locks = append(p.locks, name)
+	}
 	started := 0     // the number of clients that the prologue has started
 	delay := d.Now() // how much later than planned the faults are injected
 	if s.Prologue != nil {

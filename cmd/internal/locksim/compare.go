@@ -1,0 +1,288 @@
+package locksim
+
+// This file has locksim run with several backends, which compares one lock on those stores. On each store,
+// the lock gets a run and two benchmarks under each of three groups of faults.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockproof/lockproof/cmd/internal/cli"
+	"github.com/lockproof/lockproof/cmd/internal/lookup"
+	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/executor/scenario"
+	"github.com/lockproof/lockproof/internal/executor/world"
+	"github.com/lockproof/lockproof/internal/explore/search"
+	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/servers/local"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/bench"
+	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/internal/workload/random"
+)
+
+// A faultGroup has the faults of one row of the table.
+type faultGroup struct {
+	name string
+	// kinds are the faults that the run draws from.
+	kinds []fault.Effect
+	// background is the fault that every client has during the benchmarks, and condition describes it.
+	background fault.Fault
+	condition  string
+}
+
+// faultGroups returns the rows of each store, for a lock with the given ttl.
+func faultGroups(ttl time.Duration) []faultGroup {
+	skew := 10 * ttl     // any lock that compares wall clocks would notice
+	partition := ttl / 4 // a holder should survive it, because only its crash is timed
+	latency := 20 * time.Millisecond
+	return []faultGroup{{
+		name:       "clock skew",
+		kinds:      []fault.Effect{fault.ClockOffset, fault.ClockRate, fault.ClockJump},
+		background: fault.Fault{Effect: fault.ClockOffset, Amount: int64(skew)},
+		condition:  "the clients' wall clocks are " + humanize.Duration(skew) + " apart",
+	}, {
+		name:       "partitions",
+		kinds:      []fault.Effect{fault.Partition, fault.PartitionRequests, fault.PartitionReplies},
+		background: fault.Fault{Effect: fault.Partition, Duration: partition},
+		condition: fmt.Sprintf("each client is cut off for %s in every %s",
+			humanize.Duration(partition), humanize.Duration(bench.PartitionPeriod*partition)),
+	}, {
+		name:       "latency",
+		kinds:      []fault.Effect{fault.Latency, fault.Jitter},
+		background: fault.Fault{Effect: fault.Latency, Amount: int64(latency)},
+		condition:  "every message is delayed by " + humanize.Duration(latency) + ", each way",
+	}}
+}
+
+// The table has only medians and maximums, so it needs fewer samples than lockbench takes for a 99th percentile.
+const (
+	comparedAcquires  = 100
+	comparedFailovers = 30
+)
+
+// backends returns the names in --backend. A value that begins with tcp:// is one backend, which may have several servers.
+func (f *runFlags) backends() []string {
+	if strings.HasPrefix(f.backend, backend.TCPPrefix) {
+		return []string{f.backend}
+	}
+	return strings.Split(f.backend, ",")
+}
+
+// validateComparison rejects what a run with several backends cannot do.
+func (f *runFlags) validateComparison(changed func(flag string) bool) error {
+	names := f.backends()
+	for i, name := range names {
+		switch {
+		case name != "" && scenario.Simulated(name), strings.HasPrefix(name, backend.TCPPrefix):
+			return errors.New("a list in --backend takes only the names of real stores; run sim or tcp:// by itself")
+		case slices.Contains(names[:i], name):
+			return fmt.Errorf("--backend has %s twice", name)
+		}
+		if err := lookup.CheckBackend(name); err != nil {
+			return err
+		}
+	}
+	for _, flag := range []string{"faults", "clock-rate", "seeds", "budget"} {
+		if changed(flag) {
+			return fmt.Errorf("--%s needs a single --backend; with several, each gets one run under each group of faults", flag)
+		}
+	}
+	return nil
+}
+
+// compare runs the lock on each of the backends, and reports one table. A store that cannot be run does not stop the others.
+func (f *runFlags) compare(cmd *cobra.Command) error {
+	ctx := cmd.Context()
+	var stores []*comparedStore
+	for _, name := range f.backends() {
+		store := &comparedStore{name: name}
+		store.err = f.prepareStore(ctx, store)
+		if _, handOver := errors.AsType[*cli.HandOverError](store.err); handOver || ctx.Err() != nil {
+			return cmp.Or(store.err, ctx.Err())
+		}
+		stores = append(stores, store)
+	}
+	// If every store fails in the same way, a flag is wrong.
+	if !slices.ContainsFunc(stores, func(s *comparedStore) bool { return s.err == nil || s.err.Error() != stores[0].err.Error() }) {
+		return stores[0].err
+	}
+	out, err := f.output.open(cmd, subjectFiles(f.subject, f.other)...)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	f.seed.announce(cmd, out)
+	for _, store := range stores { // at once, so that the user can install what is missing without waiting
+		store.progress = func(text string) { fmt.Fprintf(out.stderr, "%s: %s\n", store.name, text) }
+		if store.err != nil {
+			store.progress("skipped: " + cli.ErrorLine(store.err))
+		}
+	}
+	var sections []report.Section
+	for _, store := range stores {
+		if store.err = cmp.Or(store.err, context.Cause(ctx)); store.err == nil {
+			out.addError(store.play(ctx))
+		}
+		sections = append(sections, store.sections...)
+		if store.err != nil {
+			notRun := &report.NotRun{Subject: f.subject, Backend: store.name, Err: store.err, Interrupted: cli.Interrupted(ctx, store.err)}
+			sections = append(sections, report.Section{NotRun: notRun})
+		}
+	}
+	fmt.Fprintln(out.stderr)
+	name := safeName(strings.Join(slices.Concat([]string{f.subject, f.other}, f.backends()), "-"))
+	return out.finishComparison(fmt.Sprintf("%s-%d", name, f.seed.first), sections)
+}
+
+// A comparedStore is one backend of a comparison.
+type comparedStore struct {
+	name    string
+	subject subjects.Subject
+	// groups has the faults that can be injected on this store, and scenarios the run for each group.
+	groups    []faultGroup
+	scenarios []scenario.Scenario
+	notTested []string
+	progress  func(text string)
+
+	// sections has the rows that were run.
+	sections []report.Section
+	// err is why the store, or one of its rows, could not be run.
+	err error
+}
+
+// prepareStore finds the subject and the server of a store, and draws its runs. It starts no server.
+func (f *runFlags) prepareStore(ctx context.Context, store *comparedStore) error {
+	subject, base, _, err := f.liveBase(ctx, store.name, "all")
+	if err != nil {
+		return err
+	}
+	injectable, _, err := liveKinds("all", store.name, subject)
+	if err != nil {
+		return err
+	}
+	var omitted []fault.Effect
+	for _, group := range faultGroups(base.TTL.D()) {
+		s := base
+		s.Kinds = nil
+		for _, kind := range group.kinds {
+			if slices.Contains(injectable, kind) {
+				s.Kinds = append(s.Kinds, kind)
+			} else {
+				omitted = append(omitted, kind)
+			}
+		}
+		if len(s.Kinds) == 0 {
+			continue
+		}
+		s = f.withWorkload(s)
+		if err := s.ValidateFor(subject); err != nil {
+			return err
+		}
+		if s, err = s.Draw(subject, f.seed.first, 0); err != nil {
+			return err
+		}
+		store.groups = append(store.groups, group)
+		store.scenarios = append(store.scenarios, s)
+	}
+	if len(store.groups) == 0 {
+		return errors.New("none of clock skew, partitions and latency can be injected for this subject and backend")
+	}
+	store.subject = subject
+	store.notTested = append(untestedKinds(omitted, subject), world.Unshared(subject, store.scenarios[0].Settings(0))...)
+	kind, _ := backend.Find(lookup.Live(), store.name)
+	if server, ok := local.FindKind(lookup.Servers(), kind.Server); ok {
+		_, err = server.Source(ctx)
+	}
+	return err
+}
+
+// play starts the store's server once, and plays all rows on it. It returns only the error of stopping the server.
+func (c *comparedStore) play(ctx context.Context) error {
+	lab := &executor.Lab{Backends: lookup.Live()}
+	c.progress("running with random faults, for about " + humanize.Duration(c.scenarios[0].Length().Round(time.Second)))
+	// The runs mostly wait, so they go side by side. The benchmarks need the host to themselves.
+	results := make([]*executor.Result, len(c.groups))
+	errs := make([]error, len(c.groups))
+	var running sync.WaitGroup
+	for i, s := range c.scenarios {
+		running.Go(func() { results[i], errs[i] = random.RunIn(ctx, lab, c.subject, s) })
+	}
+	running.Wait()
+	c.err = cmp.Or(errs...)
+	for i, group := range c.groups {
+		if errs[i] != nil {
+			continue
+		}
+		section := report.Section{Summary: search.Summarize(results[i]), NotTested: c.notTested}
+		c.progress(fmt.Sprintf("%s under %s; measuring", report.Worst(section), group.name))
+		section.Row = c.measure(ctx, lab, group)
+		c.sections = append(c.sections, section)
+	}
+	return lab.Close()
+}
+
+// measure runs the two benchmarks of a row.
+func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group faultGroup) *report.Row {
+	row := &report.Row{Faults: group.name, Condition: group.condition}
+	s := c.scenarios[0]
+	target := bench.Target{Subject: c.subject, Backend: c.name, Backends: lab.Backends, Lab: lab, TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D()}
+	if s.OtherSubject != "" {
+		row.Notes = []string{"two subjects are not timed together; see lockbench peers"}
+		return row
+	}
+	if err := target.Validate(); err != nil {
+		row.Notes = []string{"not timed: " + err.Error()}
+		return row
+	}
+	faults := []fault.Plan{{group.background}}
+	acquire, err := bench.Acquire(ctx, bench.AcquireConfig{
+		Target: target, Faults: faults, Cases: []bench.Case{bench.Uncontended}, Samples: comparedAcquires,
+	})
+	row.Acquire = timesOf(row, "acquire", acquire, err)
+	failover, err := bench.Failover(ctx, bench.FailoverConfig{
+		Target: target, Faults: faults, Failures: []fault.Effect{fault.Crash}, Samples: comparedFailovers,
+	})
+	row.Failover = timesOf(row, "failover", failover, err)
+	return row
+}
+
+// timesOf returns the times in the one cell of the named benchmark. It adds to row what has gone wrong.
+func timesOf(row *report.Row, name string, r *result.Result, err error) report.Times {
+	doubt := func(text string) { row.Doubts = append(row.Doubts, name+" benchmark: "+text) }
+	if err != nil {
+		doubt(cli.ErrorLine(err))
+	}
+	if r == nil {
+		return report.Times{}
+	}
+	if r.Failed || r.Incomplete && err == nil {
+		doubt(r.Answer)
+	}
+	if len(r.Cells) == 0 {
+		return report.Times{}
+	}
+	cell := r.Cells[0]
+	if !cell.Overloaded { // the table has a mark for that
+		row.Notes = append(row.Notes, r.Notes...)
+	}
+	if cell.Remark != "" {
+		row.Notes = append(row.Notes, fmt.Sprintf("%s under %s: %s", name, row.Faults, cell.Remark))
+	}
+	samples := cell.Distribution()
+	return report.Times{
+		Samples: samples.Count, Median: time.Duration(cell.Value(result.MedianName)), Max: time.Duration(samples.Max),
+		Overloaded: cell.Overloaded,
+	}
+}

@@ -1,0 +1,85 @@
+package report
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/search"
+)
+
+func comparedSection(r *executor.Result, store, faults string, doubts ...string) Section {
+	r.Scenario.Backend = store
+	r.Coverage = measured()
+	r.Server = "the server of " + store
+	return Section{Summary: search.Summarize(r), Row: &Row{
+		Faults: faults, Condition: "there is " + faults, Doubts: doubts,
+		Acquire:  Times{Samples: 100, Median: 1370 * time.Microsecond, Max: 401 * time.Millisecond},
+		Failover: Times{Samples: 30, Median: 842 * time.Millisecond, Max: 1130 * time.Millisecond, Overloaded: store == "etcd"},
+	}}
+}
+
+func missingStore() Section {
+	return Section{NotRun: &NotRun{Subject: "reference", Backend: "dynamodb", Err: errors.New("it is not installed")}}
+}
+
+func TestComparisonExitCode(t *testing.T) {
+	ok := comparedSection(passing(), "nats", "latency")
+	for name, c := range map[string]struct {
+		other Section
+		want  int
+	}{
+		"both pass":           {comparedSection(passing(), "etcd", "latency"), ExitOK},
+		"a benchmark fails":   {comparedSection(passing(), "etcd", "latency", "two holders"), ExitUnknown},
+		"a run and its bench": {comparedSection(violating(), "etcd", "latency", "two holders"), ExitViolation},
+		"a store is missing":  {missingStore(), ExitCannotRun},
+	} {
+		if got := ExitCode(nil, ok, c.other); got != c.want {
+			t.Errorf("%s: exit code %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestComparison(t *testing.T) {
+	t.Chdir(t.TempDir())
+	sections := []Section{
+		comparedSection(passing(), "nats", "clock skew"),
+		comparedSection(violating(), "nats", "partitions"),
+		missingStore(),
+		comparedSection(passing(), "etcd", "clock skew", "failover benchmark: <two holders>"),
+	}
+	folder, err := WriteComparison("run", sections)
+	if err != nil || folder.Missing != nil {
+		t.Fatal(err, folder.Missing)
+	}
+	text := string(render(t, func(b *bytes.Buffer) error { return Comparison(b, TerminalOptions{}, folder, sections...) }))
+	page, _ := os.ReadFile(filepath.Join("run", ReportFile))
+	const rows = `
+store     faults      verdict    median    max    n  median    max   n
+nats      clock skew  ok         1.37ms  401ms  100   842ms  1.13s  30
+nats      partitions  violation  1.37ms  401ms  100   842ms  1.13s  30
+dynamodb              not run
+etcd      clock skew  unknown    1.37ms  401ms  100  842ms*  1.13s  30
+`
+	for _, want := range []string{rows, "replay: locksim replay run/nats-partitions", "it is not installed", "<two holders>", "overloaded"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the text lacks %q:\n%s", want, text)
+		}
+	}
+	for _, want := range []string{`href="nats-partitions/report.html"`, "&lt;two holders&gt;", "it is not installed", "842ms*"} {
+		if !strings.Contains(string(page), want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	if err := ReadRecord(filepath.Join("run", "nats-partitions"), new(executor.Result)); err != nil {
+		t.Error(err)
+	}
+	if _, err := WriteComparison("run", sections); !errors.Is(err, ErrOtherRun) {
+		t.Errorf("a second comparison in the same folder: %v", err)
+	}
+}
