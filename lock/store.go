@@ -21,25 +21,47 @@ type Record struct {
 	Revision Revision
 }
 
-// Store is the compare-and-swap store that holds the lock records. Package
-// backends/backendtest has a test case for each guarantee.
+// Store is the compare-and-swap store that holds the lock records. This comment and those
+// of the methods are its whole contract. To test an implementation, call locktest.Backend.
 //
-// Every method must return soon after its context is done. The error tells whether
-// a write was applied:
+// A key is a non-empty string, which may have any printable characters, slashes included. Two
+// keys are the same only if their bytes are. A value is any bytes, or none, and is returned
+// exactly as it was written. A store may refuse a key or a value that is too long for it,
+// but must not cut it short. It must neither keep nor change a caller's slice.
+//
+// The methods are called concurrently. Each takes effect atomically, at one moment, and
+// all clients see the same order. A call that hangs must not block the others, because the
+// lock sends a slow request again while the first copy is still waiting. Every method must
+// return soon after its context is done, even if the server never answers.
+//
+// A write that has returned nil must never be lost, not even in a restart or a failover of
+// the server. Only Delete may remove a key, so the store must not expire or evict any. A
+// deleted key should leave nothing behind, because temporary keys are never used again.
+//
+// A write may return nil only if the server has confirmed that very write. That the key
+// has changed since does not prove it: another client may have written. Otherwise the
+// error tells whether the write was applied:
 //
 //   - ErrConflict and ErrNotFound: definite. It was not applied, because the key
 //     did not have the given revision;
 //   - ErrUnavailable: definite. It was not applied, and a retry may succeed
-//     (throttling, a connection refused before anything was sent). The lock still
-//     allows for a duplicate of the request that is applied later;
+//     (throttling, a connection refused before anything was sent);
 //   - ErrRefused: definite. It was not applied, and a retry will not help (no
 //     permission, no such table, an invalid key or value);
 //   - any other error: indefinite. It was applied, or was not, or is still in
 //     flight and will be applied later.
 //
 // A backend must leave an error indefinite unless it can prove that the write was not
-// applied. The cause of a context proves nothing about the request: an error may
-// include its text, but must not match one of the errors above. Use CauseOf.
+// applied. A timeout or a broken connection proves nothing. Nor does the cause of a
+// context: an error may include its text, but must not match one of the errors above.
+// Use CauseOf.
+//
+// A backend need not retry, because the lock does. If it does send a write again, or the
+// network duplicates one, each copy must have the original condition. ErrConflict, ErrNotFound
+// and ErrUnavailable may then be the answer to one copy although another is applied. The lock
+// allows for that.
+//
+// A store may also implement [Watcher], [Lister], [Scanner] and [Capable].
 type Store interface {
 	// Get returns the current version of key, or ErrNotFound. It must be a
 	// linearizable read: it reflects every write acknowledged before it began.

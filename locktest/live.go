@@ -1,6 +1,7 @@
 package locktest
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -62,6 +63,7 @@ func (c *config) runLiveSeed(t *testing.T, subject subjects.Subject, base scenar
 			t.Fatal(err)
 		}
 	}
+	c.announce(t, fmt.Sprintf("running seed %d, for about %s", seed, drawn.Length().Round(time.Second)))
 	r, err := random.Run(t.Context(), subject, drawn, *c.backend)
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)

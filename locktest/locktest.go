@@ -23,7 +23,7 @@
 //
 // To test an unmodified client library, which needs a real server, see [On]. Package
 // testbed provides the servers; locktest itself links no SDK. To test a lock in another language,
-// see [RunProgram].
+// see [RunProgram]. To test a new store for package lock, see [Backend].
 //
 // The package adds these flags to the test binary:
 //
@@ -42,7 +42,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/backendtest"
 	"github.com/lockproof/lockproof/internal/executor/backend/linked"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
@@ -51,7 +50,6 @@ import (
 	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -94,6 +92,13 @@ func RunProgram(t *testing.T, command []string, options ...Option) {
 func run(t *testing.T, subject subjects.Subject, options ...Option) {
 	t.Helper()
 	c := &config{backendName: scenario.BackendSim}
+	c.apply(t, options)
+	c.run(t, subject)
+}
+
+// apply applies the options to c, and looks up the backend. It fails the test if an option is invalid.
+func (c *config) apply(t *testing.T, options []Option) {
+	t.Helper()
 	for _, option := range options {
 		option(c)
 	}
@@ -107,8 +112,13 @@ func run(t *testing.T, subject subjects.Subject, options ...Option) {
 	case c.backend == nil && !scenario.Simulated(c.backendName):
 		c.backend = new(linked.Find(t, c.backendName))
 	}
+}
+
+// run runs the subtests.
+func (c *config) run(t *testing.T, subject subjects.Subject) {
+	t.Helper()
 	for _, faults := range c.subtests(subject) {
-		t.Run(faults, func(t *testing.T) {
+		passed := t.Run(faults, func(t *testing.T) {
 			switch {
 			case faults == probeSubtest:
 				c.probe(t, subject)
@@ -120,6 +130,9 @@ func run(t *testing.T, subject subjects.Subject, options ...Option) {
 				c.simulate(t, subject, faults)
 			}
 		})
+		if !passed && c.ofStore {
+			return
+		}
 	}
 }
 
@@ -131,24 +144,6 @@ func (c *config) base(subject subjects.Subject) scenario.Scenario {
 		s.Clients, s.Processes = liveClients, subject.Program != nil
 	}
 	return s
-}
-
-// Store tests a [lock.Store] against the store contract, with one subtest for each case of
-// package backendtest. open is called once per case, and should close the store with
-// t.Cleanup.
-func Store(t *testing.T, open func(t *testing.T) (lock.Store, backendtest.Options)) {
-	t.Helper()
-	for _, c := range backendtest.Cases() {
-		t.Run(c.Name, func(t *testing.T) {
-			store, options := open(t)
-			if why := c.Skip(store); why != "" {
-				t.Skip(why)
-			}
-			if err := c.Run(t.Context(), store, options); err != nil {
-				t.Error(err)
-			}
-		})
-	}
 }
 
 func (c *config) subtests(subject subjects.Subject) []string {

@@ -9,12 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/backends/backendtest"
-	"github.com/lockproof/lockproof/backends/memory"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/models"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
-	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest"
 )
 
@@ -31,12 +28,6 @@ func TestSimulatedReferencePasses(t *testing.T) {
 
 func TestExample(t *testing.T) { testMyLock(t) }
 
-func TestStore(t *testing.T) {
-	locktest.Store(t, func(*testing.T) (lock.Store, backendtest.Options) {
-		return memory.New(), backendtest.Options{Rounds: 2, Timeout: 5 * time.Second}
-	})
-}
-
 // TestChild is a helper that other tests run in a child process, where it fails.
 func TestChild(t *testing.T) {
 	switch role := os.Getenv(childVariable); role {
@@ -44,6 +35,8 @@ func TestChild(t *testing.T) {
 		runLiveChild(t, role)
 	case "":
 		t.Skip("helper for other tests")
+	case "store: ignores the revision", "store: assumes its write":
+		testHTTPStore(t, strings.TrimPrefix(role, "store: "))
 	case "broken":
 		locktest.Run(t, models.NATSLock().Spec, locktest.Faults("none", "network"))
 	case "probes":

@@ -34,6 +34,10 @@ type config struct {
 	// holdGiven is set if an option has chosen the longest hold.
 	holdGiven bool
 
+	// ofStore is set by Backend. Its test prints its progress even without -v, and ends at its first failure.
+	// It leaves shared mode to the random runs, because the scripts with readers test the lock more than the store.
+	ofStore bool
+
 	// err is the error of the first invalid option.
 	err error
 }

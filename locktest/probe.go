@@ -1,12 +1,15 @@
 package locktest
 
 import (
+	"fmt"
+	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/explore"
+	"github.com/lockproof/lockproof/internal/explore/limiter"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
@@ -20,7 +23,7 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 	if *seedFlag != 0 {
 		t.Skip("-locktest.seed selects only a seed")
 	}
-	config := explore.Config{Notify: func(message string) { t.Log(message) }}
+	config := explore.Config{Notify: func(message string) { t.Log(message) }, FailFast: c.ofStore}
 	if c.backend != nil {
 		config.Backends = []backend.Kind{*c.backend}
 	}
@@ -34,8 +37,13 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 			t.Fatalf("locktest: Baseline: %v", err)
 		}
 	}
+	if c.ofStore {
+		subject.SharedMode = false
+		config.Limiter = limiter.NewAtMost(storeProbes)
+	}
 	base, _ := c.complete(c.base(subject), subject)
-	if testing.Verbose() {
+	c.announce(t, "probing")
+	if testing.Verbose() || c.ofStore {
 		meter := explore.NewMeter()
 		config.Progress = meter.Source()
 		defer logProgress(t, meter)()
@@ -54,7 +62,25 @@ func (c *config) probe(t *testing.T, subject subjects.Subject) {
 }
 
 // progressEvery is the time between two lines of progress. Most simulated runs end before the first.
-const progressEvery = 30 * time.Second
+const progressEvery = 15 * time.Second
+
+// announce says what the test does next, if it is to show its progress.
+func (c *config) announce(t *testing.T, step string) {
+	t.Helper()
+	if c.ofStore {
+		printProgress(t, step)
+	}
+}
+
+// printProgress prints a line at once. Without -v, a line of the test's log would appear only after a failure.
+func printProgress(t *testing.T, line string) {
+	t.Helper()
+	if testing.Verbose() {
+		t.Log(line)
+	} else {
+		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name(), line)
+	}
+}
 
 // logProgress logs the meter's reading now and then, until stop is called.
 func logProgress(t *testing.T, meter *explore.Meter) (stop func()) {
@@ -66,7 +92,7 @@ func logProgress(t *testing.T, meter *explore.Meter) (stop func()) {
 			case <-stopped:
 				return
 			case <-time.After(progressEvery):
-				t.Log(meter.Read())
+				printProgress(t, fmt.Sprint(meter.Read()))
 			}
 		}
 	})

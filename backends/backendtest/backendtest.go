@@ -1,6 +1,7 @@
 // Package backendtest is the conformance suite for [lock.Store]. Its cases return
 // errors instead of taking a *testing.T, so a program can use them to check a real
-// server. A backend's tests loop over [Cases]:
+// server. The author of a backend should call locktest.Backend instead, which runs these
+// cases and then tests the store under faults. To run only the cases, loop over [Cases]:
 //
 //	for _, c := range backendtest.Cases() {
 //		t.Run(c.Name, func(t *testing.T) {

@@ -67,6 +67,7 @@ var modules = []requirements{
 	{"examples/natslock", []string{module, "github.com/nats-io/nats.go"}, nil, "it uses an unmodified client library",
 		"it models a user's repository"},
 	{"examples/gotest", []string{module, module + "/testbed", "example.com/ownlock"}, nil, "testbed brings the SDKs and servers", "it models a user's repository"},
+	{"examples/sqlstore", []string{module, "github.com/go-sql-driver/mysql"}, nil, "a store needs only its driver", "it models a user's repository"},
 	{"examples/singleton", []string{module, module + "/backends/redis", "github.com/redis/"}, nil, "a user of one store gets one SDK", "it models a user's repository"},
 	{"examples/tasks/asynq", []string{"github.com/hibiken/asynq"}, nil, "a queue as it is", "it models a user's repository"},
 	{"examples/tasks/river", []string{"github.com/riverqueue/", "github.com/jackc/pgx/v5"}, nil, "a queue as it is", "it models a user's repository"},

@@ -48,6 +48,8 @@ type Request struct {
 type Limiter struct {
 	// read returns the present state of the host.
 	read func() reading
+	// most, if not 0, is the most probes that may be in progress, however much room the host has.
+	most int
 
 	// mu guards the fields below, and those of the shares.
 	mu     sync.Mutex
@@ -63,6 +65,14 @@ type Limiter struct {
 func New() *Limiter {
 	h := thisHost()
 	return &Limiter{read: h.read, pace: pace{cpus: h.cpus(), blind: !h.visible()}}
+}
+
+// NewAtMost is like New, but the limiter never admits more than n probes at a time. That is for a
+// server which accepts only so many connections.
+func NewAtMost(n int) *Limiter {
+	l := New()
+	l.most = n
+	return l
 }
 
 // A Share is the part of a Limiter that serves the probes of one subject. Shares that compete for
@@ -113,7 +123,7 @@ func (s *Share) Admit(r Request) (*Place, error) {
 		}
 		return nil, ErrExcluded
 	}
-	if !s.window.hasRoom(s.running) {
+	if !s.window.hasRoom(s.running) || l.most > 0 && l.running >= l.most {
 		return nil, ErrNoRoom
 	}
 	l.observe(minInterval)

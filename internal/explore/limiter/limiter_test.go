@@ -34,6 +34,17 @@ func refuse(t *testing.T, s *Share, r Request, want error) {
 	}
 }
 
+func TestAtMost(t *testing.T) {
+	l := idle()
+	l.most = 2
+	s := l.NewShare()
+	first := admit(t, s, Request{})
+	admit(t, s, Request{})
+	refuse(t, s, Request{}, ErrNoRoom)
+	first.Leave(Outcome{})
+	admit(t, s, Request{})
+}
+
 func TestExclusion(t *testing.T) {
 	plain := Request{}
 	alone := Request{Alone: true}

@@ -1,0 +1,115 @@
+package locktest
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/lockproof/lockproof/backends/backendtest"
+	"github.com/lockproof/lockproof/internal/executor/backend"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest/subject"
+)
+
+// Backend tests an implementation of [lock.Store]. See docs/guides/write-a-backend.md for a whole example.
+//
+//	func TestStore(t *testing.T) {
+//		locktest.Backend(t, "127.0.0.1:3306", func(ctx context.Context, address string) (lock.Store, error) {
+//			return mystore.Open(ctx, address)
+//		})
+//	}
+//
+// address is the host:port of a running server, which must accept a hundred connections. The test leaves its keys there.
+// open must return a store with
+// connections of its own, all of them to the address that it is given. That is usually a proxy, which injects the
+// faults. open is called for each client, and again if it fails during a fault. Its context ends when it returns.
+// If the store has a method Close, the test calls it.
+//
+// There are four subtests, of which the first that fails ends the test:
+//
+//   - "contract" runs the cases of package backendtest, without faults.
+//   - "probe" runs package lock on the store, and tries each fault at each request that the store sends to its server.
+//   - "none" and "all" are random runs of that lock, without faults and with them.
+//
+// They take a few minutes, and print their progress. The options apply to the last three, as in [Run].
+//
+// For a store without a network, such as one in files, pass an empty address. Its own requests then get no faults,
+// and there are no probes.
+func Backend(t *testing.T, address string, open func(ctx context.Context, address string) (lock.Store, error), options ...Option) {
+	t.Helper()
+	if open == nil {
+		t.Fatal("locktest: Backend: open is nil")
+	}
+	c := &config{backendName: storeName, ofStore: true}
+	tested := reference.Connected(open)
+	c.backend = new(backend.Server(storeName, address))
+	if address == "" {
+		tested = reference.Subject()
+		c.backend = new(inProcess(open))
+		c.faults = []string{"none", "all"}
+	}
+	Settings(subject.Settings{TTL: time.Second})(c) // as in locksim probe
+	kind := c.backend
+	c.apply(t, options)
+	if c.backend != kind {
+		t.Fatal("locktest: Backend has its own server, and takes neither On nor OnServer")
+	}
+	c.announce(t, "testing the contract")
+	if t.Run("contract", func(t *testing.T) { testContract(t, address, open) }) {
+		c.run(t, tested)
+	}
+}
+
+// storeProbes is the most probes that [Backend] runs at a time. Each has three clients, which mostly have one or two
+// connections. That fits the default limit of PostgreSQL, which is 100.
+const storeProbes = 16
+
+// storeName stands for the store of [Backend] in reports.
+const storeName = "store"
+
+// testContract runs the cases of package backendtest on two connections. It stops at the first case that fails,
+// because later failures are usually its consequences.
+func testContract(t *testing.T, address string, open reference.Opener) {
+	t.Helper()
+	var stores [2]lock.Store
+	for i := range stores {
+		ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+		store, err := open(ctx, address)
+		cancel()
+		if err != nil {
+			t.Fatalf("open the store: %v", err)
+		}
+		t.Cleanup(func() { reference.CloseStore(store) })
+		stores[i] = store
+	}
+	for _, c := range backendtest.Cases() {
+		passed := t.Run(c.Name, func(t *testing.T) {
+			if why := c.Skip(stores[0]); why != "" {
+				t.Skip(why)
+			}
+			if err := c.Run(t.Context(), stores[0], backendtest.Options{Other: stores[1]}); err != nil {
+				t.Error(err)
+			}
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+// inProcess returns the backend of a store without a network.
+func inProcess(open reference.Opener) backend.Kind {
+	return backend.Kind{Name: storeName, Faults: backend.InProcessFaults,
+		Open: func(_ context.Context, o backend.Options) (backend.Instance, error) {
+			dial := func(ctx context.Context, _ string) (*backend.Connection, error) {
+				store, err := open(ctx, "")
+				if err != nil {
+					return nil, err
+				}
+				return &backend.Connection{Store: store, Close: func() { reference.CloseStore(store) }}, nil
+			}
+			return &backend.Servers{Description: "a store without a network", Dial: dial}, nil
+		},
+	}
+}

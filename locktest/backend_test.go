@@ -1,0 +1,149 @@
+package locktest_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/internal/slow"
+	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/locktest"
+)
+
+// A message is a request to the server of an httpStore, or its reply.
+type message struct {
+	Key string
+	lock.Record
+}
+
+var statuses = map[error]int{
+	lock.ErrNotFound: http.StatusNotFound, lock.ErrConflict: http.StatusPreconditionFailed, lock.ErrRefused: http.StatusBadRequest,
+}
+
+// serveStore serves a store in memory over HTTP, and returns the address.
+func serveStore(t *testing.T) string {
+	store := memory.New()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var m message
+		err := json.NewDecoder(r.Body).Decode(&m)
+		switch {
+		case err != nil:
+		case r.URL.Path == "/get":
+			m.Record, err = store.Get(r.Context(), m.Key)
+		case r.URL.Path == "/swap":
+			m.Revision, err = store.CompareAndSwap(r.Context(), m.Key, m.Revision, m.Value)
+		default:
+			err = store.Delete(r.Context(), m.Key, m.Revision)
+		}
+		if err == nil {
+			_ = json.NewEncoder(w).Encode(m)
+			return
+		}
+		code := http.StatusInternalServerError
+		for definite, status := range statuses {
+			if errors.Is(err, definite) {
+				code = status
+			}
+		}
+		w.WriteHeader(code)
+	}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// An httpStore is a client of serveStore. bug names its mistake, if it has one.
+type httpStore struct {
+	client       *http.Client
+	address, bug string
+}
+
+func testHTTPStore(t *testing.T, bug string, options ...locktest.Option) {
+	locktest.Backend(t, serveStore(t), func(_ context.Context, address string) (lock.Store, error) {
+		return httpStore{&http.Client{Transport: new(http.Transport)}, address, bug}, nil
+	}, options...)
+}
+
+func (s httpStore) Close() { s.client.CloseIdleConnections() }
+
+func (s httpStore) send(ctx context.Context, path string, m message) (lock.Record, error) {
+	body, _ := json.Marshal(m)
+	if !utf8.ValidString(m.Key) { // JSON would change it
+		return lock.Record{}, lock.ErrRefused
+	}
+	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.address+path, bytes.NewReader(body))
+	reply, err := s.client.Do(request)
+	if err != nil {
+		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
+	}
+	defer reply.Body.Close()
+	for definite, status := range statuses {
+		if reply.StatusCode == status {
+			return lock.Record{}, definite
+		}
+	}
+	var answer message
+	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
+		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
+	}
+	return answer.Record, nil
+}
+
+func (s httpStore) Get(ctx context.Context, key string) (lock.Record, error) {
+	return s.send(ctx, "/get", message{Key: key})
+}
+
+func (s httpStore) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if s.bug == "ignores the revision" {
+		current, _ := s.Get(ctx, key)
+		old = current.Revision
+	}
+	r, err := s.send(ctx, "/swap", message{key, lock.Record{Revision: old, Value: value}})
+	if s.bug == "assumes its write" && err != nil && !lock.Definite(err) {
+		if current, failure := s.Get(ctx, key); failure == nil && current.Revision != old {
+			return current.Revision, nil
+		}
+	}
+	return r.Revision, err
+}
+
+func (s httpStore) Delete(ctx context.Context, key string, old lock.Revision) error {
+	_, err := s.send(ctx, "/delete", message{key, lock.Record{Revision: old}})
+	return err
+}
+
+func TestBackendStopsAtTheContract(t *testing.T) {
+	out := child(t, "store: ignores the revision")
+	if !strings.Contains(out, "--- FAIL: TestChild/contract/") || !strings.Contains(out, "TestChild: testing the contract") ||
+		strings.Contains(out, "probing") {
+		t.Error(out)
+	}
+}
+
+// The contract cannot see this bug, which takes a broken connection.
+func TestBackendProbesOwnRequests(t *testing.T) {
+	slow.Test(t)
+	out := child(t, "store: assumes its write")
+	if !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "POST /swap") || strings.Contains(out, "FAIL: TestChild/contract") {
+		t.Error(out)
+	}
+}
+
+func TestBackendPassesCorrectStore(t *testing.T) {
+	slow.Test(t)
+	testHTTPStore(t, "")
+}
+
+func TestBackendWithoutNetwork(t *testing.T) {
+	slow.Test(t)
+	store := memory.New()
+	open := func(context.Context, string) (lock.Store, error) { return store, nil }
+	locktest.Backend(t, "", open, locktest.Duration(2*time.Second))
+}
