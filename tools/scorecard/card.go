@@ -35,6 +35,8 @@ type row struct {
 	Adapter  string `json:"adapter"`
 	// Application reports that the row is for a whole program, which is judged by its work.
 	Application bool `json:"application,omitempty"`
+	// queue reports that the application is a scheduler or a queue.
+	queue bool
 	// Digest identifies what was tested: the packages, the ttl, and the source of an external adapter.
 	Digest string `json:"digest"`
 	Usage  string `json:"usage"`
@@ -102,7 +104,7 @@ func load(root string, locks []lock) (*card, error) {
 	for _, l := range locks {
 		r := &row{
 			ID: l.ID, Title: l.Title, Package: l.Library.Name, Version: l.Version.Number, Language: l.Library.Registry.language,
-			Backend: l.Library.Backend, Adapter: l.adapterPath(), Application: l.Application != "",
+			Backend: l.Library.Backend, Adapter: l.adapterPath(), Application: l.Application != "", queue: l.Queue,
 			Usage: l.Usage, Docs: l.Docs, Bugs: l.Bugs,
 		}
 		o, err := readRow(filepath.Join(root, rowsDir, l.ID+".json"))
@@ -222,18 +224,14 @@ func (r *row) Violations(b bug) []finding {
 	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(f.kinds(), b.shows) })
 }
 
-// FoundAs returns the IDs of the violations that a bug caused. One that was folded into another is named by its own kind.
-func (r *row) FoundAs(b bug) (ids []string) {
-	for _, f := range r.Violations(b) {
-		all := append([]string{f.ID}, f.Also...)
-		ids = append(ids, all[slices.IndexFunc(f.kinds(), b.shows)])
-	}
-	return ids
-}
-
 // Confirmed returns the bugs that both the probes and their script have shown.
 func (r *row) Confirmed() []bug {
 	return slices.DeleteFunc(slices.Clone(r.Bugs), func(b bug) bool { return r.Reproduced[b.Script] == "" || len(r.Violations(b)) == 0 })
+}
+
+// Found returns the confirmed bugs that count against the lock.
+func (r *row) Found() []bug {
+	return slices.DeleteFunc(r.Confirmed(), func(b bug) bool { return !b.Counts() })
 }
 
 // Missed returns the bugs that only their script has shown. Probes that were not run have missed nothing.
@@ -265,32 +263,13 @@ func (r *row) InModel() []finding {
 	return r.findings(func(f finding) bool { return r.Model() && f.violates() })
 }
 
-// An unconfirmed is a kind of violation that no script has shown. It may have a known cause or a new one, or be false.
-type unconfirmed struct {
-	Kind string
-	// In is the finding that has the kind. Folded reports that the title and the probe of In are those of another kind.
-	In     finding
-	Folded bool
-}
-
-// Unconfirmed returns the kinds of violations that no confirmed bug lists, also those that were folded into other findings.
-func (r *row) Unconfirmed() (all []unconfirmed) {
-	if r.Model() {
-		return nil
-	}
-	var seen []string
-	for _, b := range r.Confirmed() {
-		seen = append(seen, b.Findings...)
-	}
-	for _, f := range r.findings(finding.violates) {
-		for i, kind := range f.kinds() {
-			if !slices.Contains(seen, kind) {
-				seen = append(seen, kind)
-				all = append(all, unconfirmed{Kind: kind, In: f, Folded: i > 0})
-			}
-		}
-	}
-	return all
+// Unconfirmed returns the violations that belong to no confirmed bug. Each may have a listed cause or a new one, or be
+// false. The probes fold the failures of one cause into one finding, which belongs to a bug if any of them does.
+func (r *row) Unconfirmed() []finding {
+	return r.findings(func(f finding) bool {
+		caused := func(b bug) bool { return slices.ContainsFunc(f.kinds(), b.shows) }
+		return !r.Model() && f.violates() && !slices.ContainsFunc(r.Confirmed(), caused)
+	})
 }
 
 // shows reports whether the script of b demonstrates a kind of violation.

@@ -81,10 +81,15 @@ type bug struct {
 type status string
 
 const (
-	documented   status = "documented"   // the library's documentation warns of it
-	reported     status = "reported"     // its issue tracker has it
-	undocumented status = "undocumented" // we found it in neither
+	undocumented status = "undocumented" // we found it in neither the documentation nor the issue tracker
+	reported     status = "reported"     // the issue tracker has it
+	fixed        status = "fixed"        // a later release has a fix
+	documented   status = "documented"   // the documentation warns of it, or the caller must ignore a signal of the loss
+	inherited    status = "inherited"    // the defect is in a dependency, which the library uses correctly
 )
+
+// Counts reports whether b counts as a violation by the library.
+func (b bug) Counts() bool { return b.Status != documented && b.Status != inherited }
 
 //go:embed rows/*.yaml cases.yaml
 var definitions embed.FS

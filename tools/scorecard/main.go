@@ -29,7 +29,7 @@
 //
 // The rows are defined in rows/*.yaml. A new one needs an adapter in adapters/libraries, and a bug with a
 // script and a report for each cause of a violation. A bug lists only the kinds of findings that its script
-// demonstrates. The pages show all other kinds as unconfirmed.
+// demonstrates. The pages show a finding that has none of those kinds as unconfirmed.
 //
 // With -real-bugs it probes the cases of cases.yaml instead: bugs that people reported, each in a version
 // that has it and in one that does not. It prints a page like results/real-bugs.md. That takes hours,
@@ -109,7 +109,7 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 		r := card.row(l.ID)
 		fmt.Printf("%s: %s\n", l.ID, r.Verdict())
 		for _, f := range r.Unconfirmed() {
-			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.ID, errUnexpected, f.Kind))
+			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.ID, errUnexpected, f.ID))
 		}
 	}
 	return errors.Join(append(problems, card.save(w.root))...)

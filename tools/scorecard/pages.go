@@ -31,7 +31,7 @@ var readmeSummary = regexp.MustCompile(`(?s)<!-- scorecard -->\n.*<!-- /scorecar
 
 // files returns the contents of the files that show the card, by their path in the repository.
 func (c *card) files(root string) (map[string][]byte, error) {
-	functions := map[string]any{"script": scriptPath, "join": strings.Join, "code": codeSpans}
+	functions := map[string]any{"script": scriptPath, "code": codeSpans}
 	markdown := template.Must(template.New("page").Funcs(functions).Parse(markdownTemplate))
 	var md, page, summary bytes.Buffer
 	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
@@ -74,25 +74,62 @@ func codeSpans(text string) html.HTML {
 	return html.HTML(backquoted.ReplaceAllString(html.HTMLEscapeString(text), "<code>$1</code>"))
 }
 
-// Headline counts the published libraries by their result. One with several rows has passed only if all have.
+// A group is the rows of one table.
+type group struct {
+	Title string
+	Rows  []*row
+}
+
+// libraryGroup is the title of the group that the headline counts.
+const libraryGroup = "Lock libraries"
+
+// Groups returns the tables.
+func (c *card) Groups() (groups []group) {
+	for _, r := range c.Rows {
+		i := slices.IndexFunc(groups, func(g group) bool { return g.Title == r.group() })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, group{Title: r.group()})
+		}
+		groups[i].Rows = append(groups[i].Rows, r)
+	}
+	return groups
+}
+
+func (r *row) group() string {
+	switch {
+	case r.Model():
+		return "Our models of published protocols"
+	case r.queue:
+		return "Schedulers and queues"
+	case r.Application:
+		return "Applications"
+	case r.Package == "":
+		return "Our own lock"
+	}
+	return libraryGroup
+}
+
+// Headline counts the published libraries by their result. One with several rows counts once.
 func (c *card) Headline() string {
 	libraries := map[string][]*row{}
 	for _, r := range c.Rows {
-		if r.Package != "" {
+		if r.group() == libraryGroup {
 			libraries[r.Package] = append(libraries[r.Package], r)
 		}
 	}
-	var passed, broken int
+	var found, missed int
 	for _, rows := range libraries {
-		if slices.ContainsFunc(rows, func(r *row) bool { return len(r.Shown()) > 0 }) {
-			broken++
-		} else if !slices.ContainsFunc(rows, func(r *row) bool { return !r.Passed() }) {
-			passed++
+		switch {
+		case slices.ContainsFunc(rows, func(r *row) bool { return len(r.Found()) > 0 }):
+			found++
+		case slices.ContainsFunc(rows, func(r *row) bool { return slices.ContainsFunc(r.Missed(), bug.Counts) }):
+			missed++
 		}
 	}
-	text := fmt.Sprintf("Of %d published lock libraries, %d have a confirmed violation and %d showed none", len(libraries), broken, passed)
-	if rest := len(libraries) - passed - broken; rest > 0 {
-		text += fmt.Sprintf("; %d undecided", rest)
+	text := fmt.Sprintf("The probes found a confirmed bug in %d of %d published lock libraries", found, len(libraries))
+	if missed > 0 {
+		text += fmt.Sprintf(", and missed a known one in %d more", missed)
 	}
 	return text + "."
 }
@@ -103,14 +140,13 @@ func (*card) Method() []string {
 		"Each library is used through a small adapter that calls only documented API and adds no protection; `adapters/libraries/README.md` has the rule. " +
 			"An application needs no adapter, and is judged by its work. Each row is one run of `locksim probe`, and says what that covered and at which commit. " +
 			"A pass is not a proof: a bug may need more calls or faults, or a feature that the adapter does not use.",
-		"A violation is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
-			"Violations are counted by cause, and only if a script without Lockproof shows the same harm, and its control does not. " +
-			"Documented means that the authors warn of it, reported that their issue tracker has it, and undocumented that we found it in neither. " +
-			"A bug that is missed by probes was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
-		"The kind of a finding names a call, a class of faults and the harm, as in `release/late/two-holders`. " +
-			"A finding is attributed to a bug only if the bug's script demonstrates that kind. " +
-			"Every other kind is counted as unconfirmed, even if the probes have grouped it with a confirmed finding. " +
-			"An unconfirmed finding may have a listed cause or a new one, or be false.",
+		"A bug is harm that a lock must prevent, such as two holders within a lease, or a lock that nobody can acquire after the fault has ended. " +
+			"It is listed only if a script without Lockproof shows the same harm, and its control does not. " +
+			"The headline counts each library once, and only for a bug that the probes found. " +
+			"A bug that the probes missed was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
+		"Documented behavior is not counted, although the probes report it: the authors warn of it, or it takes a caller that goes on after the lock was reported lost. " +
+			"Nor is a defect of a dependency. An unconfirmed finding has no script; it may have a listed cause or a new one, or be false. " +
+			"The probes group failures that seem to have one cause, so a group that belongs to a listed bug can hide another.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
@@ -170,39 +206,69 @@ func (r *row) overlaps() (n int) {
 	return n
 }
 
-// Verdict summarizes the violations. It is "none" only if the lock has passed.
-func (r *row) Verdict() string {
+// An outcome is one line in the column "what goes wrong".
+type outcome struct {
+	// Label says what kind of line it is. It is empty for a bug that the probes have found.
+	Label string
+	Text  string
+}
+
+// Outcomes says in a few words what goes wrong. It is empty only if the lock has passed.
+func (r *row) Outcomes() (all []outcome) {
 	if r.Probe == nil {
-		return "not run"
+		return []outcome{{"Not run", "the probes have no result"}}
 	}
-	var parts []string
-	for _, s := range []status{undocumented, reported, documented} {
-		if n := len(slices.DeleteFunc(r.Confirmed(), func(b bug) bool { return b.Status != s })); n > 0 {
-			parts = append(parts, fmt.Sprint(n, " ", s))
+	for _, b := range r.Shown() {
+		all = append(all, outcome{r.Label(b), b.Title})
+	}
+	for _, b := range r.Bugs {
+		if r.Reproduced[b.Script] == "" {
+			all = append(all, outcome{"Not reproduced", b.Title})
 		}
 	}
-	if n := len(r.Unconfirmed()); n > 0 {
-		parts = append(parts, fmt.Sprint(n, " unconfirmed"))
-	}
-	if n := len(r.InModel()); n > 0 {
-		parts = append(parts, humanize.Counted(n, "finding"))
-	}
-	if n := len(r.Missed()); n > 0 {
-		parts = append(parts, fmt.Sprint(n, " missed by probes"))
-	}
-	if n := len(r.Bugs) - len(r.Shown()); n > 0 {
-		parts = append(parts, fmt.Sprint(n, " not reproduced"))
-	}
+	all = append(all, firstOf("Unconfirmed", r.Unconfirmed())...)
+	all = append(all, firstOf("In the model", r.InModel())...)
 	if r.overlaps() > 0 {
-		parts = append(parts, "two holders in a benchmark")
+		all = append(all, outcome{"In a benchmark", "two holders"})
 	}
+	if len(all) == 0 && !r.Passed() {
+		all = append(all, outcome{"Unknown", r.Probe.Message})
+	}
+	return all
+}
+
+// firstOf returns a line with the title of the first finding, and the number of the others.
+func firstOf(label string, findings []finding) []outcome {
+	if len(findings) == 0 {
+		return nil
+	}
+	text := findings[0].Title
+	if others := len(findings) - 1; others > 0 {
+		text += fmt.Sprintf(" (and %d more)", others)
+	}
+	return []outcome{{label, text}}
+}
+
+// Label returns the Label of the outcome for one of the bugs that r.Shown returns.
+func (r *row) Label(b bug) string {
 	switch {
-	case r.Passed():
-		return "none"
-	case parts == nil:
-		return "unknown"
+	case b.Status == documented:
+		return "Documented"
+	case b.Status == inherited:
+		return "In a dependency"
+	case len(r.Violations(b)) == 0:
+		return "Missed by the probes"
 	}
-	return strings.Join(parts, ", ")
+	return ""
+}
+
+// Verdict returns the outcomes on one line.
+func (r *row) Verdict() string {
+	var parts []string
+	for _, o := range r.Outcomes() {
+		parts = append(parts, cmp.Or(o.Label, "Bug")+": "+o.Text)
+	}
+	return cmp.Or(strings.Join(parts, "; "), "no violation")
 }
 
 // Title returns the status as the start of a sentence.
@@ -219,14 +285,6 @@ func (p *probeResult) Counts() string {
 		text += ". The ttl was " + humanize.Duration(p.TTL)
 	}
 	return text
-}
-
-// Untested returns the number of faults and checks that were not tested.
-func (p *probeResult) Untested() (n int) {
-	for _, t := range p.NotTested {
-		n += 1 + strings.Count(t.What, ", ")
-	}
-	return n
 }
 
 // P50 formats the median, or says that there is none.

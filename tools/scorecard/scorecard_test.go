@@ -33,9 +33,9 @@ func TestPagesMatchResults(t *testing.T) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
 		}
 		for _, u := range r.Unconfirmed() {
-			if !strings.Contains(string(files["results/scorecard.md"]), "**Unconfirmed:** `"+u.Kind) ||
-				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "Unconfirmed:</b> <code>"+u.Kind) {
-				t.Errorf("%s: a page does not show %s as unconfirmed", r.ID, u.Kind)
+			if !strings.Contains(string(files["results/scorecard.md"]), "**Unconfirmed:** "+u.Title) ||
+				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "Unconfirmed:</b> "+u.Title) {
+				t.Errorf("%s: a page does not show %s as unconfirmed", r.ID, u.ID)
 			}
 		}
 	}
@@ -85,81 +85,72 @@ func TestDefinitionsAreDecodedStrictly(t *testing.T) {
 }
 
 func TestVerdict(t *testing.T) {
-	violation := &probeResult{Verdict: "violation", Findings: []finding{{ID: "a"}, {ID: "b"}, {ID: "c", Limitation: true}, {ID: "d", Warning: true}}}
-	both := []bug{{Findings: []string{"a", "b"}, Script: "s", Status: reported}}
+	violation := &probeResult{Verdict: "violation", Findings: []finding{
+		{ID: "a", Title: "A"}, {ID: "b", Title: "B"}, {ID: "c", Limitation: true}, {ID: "d", Warning: true},
+	}}
+	ok := &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}
+	bugOf := func(s status, kinds ...string) []bug {
+		return []bug{{Title: "X", Findings: kinds, Script: "s", Status: s}}
+	}
+	both := bugOf(reported, "a", "b")
 	seen := map[string]string{"s": "two holders"}
 	for want, r := range map[string]row{
-		"not run":                         {},
-		"none":                            {Probe: &probeResult{Verdict: "ok", Findings: violation.Findings[2:]}},
-		"1 not reproduced":                {Probe: &probeResult{Verdict: "ok"}, Bugs: both},
-		"1 missed by probes":              {Probe: &probeResult{Verdict: "ok"}, Bugs: both, Reproduced: seen},
-		"unknown":                         {Probe: &probeResult{Verdict: "unknown"}},
-		"two holders in a benchmark":      {Probe: &probeResult{Verdict: "ok"}, Failover: &timing{Overlaps: 1}},
-		"2 findings":                      {Probe: violation, Backend: simulator},
-		"2 unconfirmed, 1 not reproduced": {Probe: violation, Bugs: both},
-		"1 reported":                      {Probe: violation, Bugs: both, Reproduced: seen},
-		"1 reported, 1 unconfirmed":       {Probe: violation, Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, Reproduced: seen},
+		"Not run: the probes have no result":             {},
+		"no violation":                                   {Probe: ok},
+		"Not reproduced: X":                              {Probe: ok, Bugs: both},
+		"Missed by the probes: X":                        {Probe: ok, Bugs: both, Reproduced: seen},
+		"Unknown: stalls":                                {Probe: &probeResult{Verdict: "unknown", Message: "stalls"}},
+		"In a benchmark: two holders":                    {Probe: ok, Failover: &timing{Overlaps: 1}},
+		"In the model: A (and 1 more)":                   {Probe: violation, Backend: simulator},
+		"Not reproduced: X; Unconfirmed: A (and 1 more)": {Probe: violation, Bugs: both},
+		"Bug: X":                 {Probe: violation, Bugs: both, Reproduced: seen},
+		"Bug: X; Unconfirmed: B": {Probe: violation, Bugs: bugOf(reported, "a"), Reproduced: seen},
+		"Documented: X":          {Probe: violation, Bugs: bugOf(documented, "a", "b"), Reproduced: seen},
 	} {
-		if got := r.Verdict(); got != want || r.Passed() != (want == "none") {
+		if got := r.Verdict(); got != want || r.Passed() != (want == "no violation") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
 		}
 	}
 }
 
-func TestOnlyExactKindsAreConfirmed(t *testing.T) {
+// A finding belongs to a bug that lists its exact kind, or that of a failure which was folded into it.
+func TestWhichFindingsAreConfirmed(t *testing.T) {
 	for _, c := range []struct {
 		listed string
 		found  finding
-		want   string
+		want   bool
 	}{
-		{"A.try+pass/no-fault/stuck", finding{ID: "A.try+pass/no-fault/stuck:1"}, "1 reported"},
-		{".*/stuck", finding{ID: "acquire/late/stuck"}, "1 unconfirmed, 1 missed by probes"},
-		{"a", finding{ID: "a:1", Also: []string{"b:2", "b:3"}}, "1 reported, 1 unconfirmed"},
-		{"b", finding{ID: "a:1", Also: []string{"b:2"}}, "1 reported, 1 unconfirmed"},
+		{"A.try+pass/no-fault/stuck", finding{ID: "A.try+pass/no-fault/stuck:1"}, true},
+		{".*/stuck", finding{ID: "acquire/late/stuck"}, false},
+		{"a", finding{ID: "a:1", Also: []string{"b:2", "b:3"}}, true},
+		{"b", finding{ID: "a:1", Also: []string{"b:2"}}, true},
+		{"c", finding{ID: "a:1", Also: []string{"b:2"}}, false},
 	} {
 		r := row{
 			Probe: &probeResult{Findings: []finding{c.found}},
 			Bugs:  []bug{{Findings: []string{c.listed}, Script: "s", Status: reported}}, Reproduced: map[string]string{"s": "stuck"},
 		}
-		if got := r.Verdict(); got != c.want {
-			t.Errorf("%s and %v: got %q, want %q", c.listed, c.found.kinds(), got, c.want)
+		if (len(r.Found()) == 1) != c.want || (len(r.Unconfirmed()) == 0) != c.want {
+			t.Errorf("%s and %v: got %q", c.listed, c.found.kinds(), r.Verdict())
 		}
 	}
 }
 
-func TestFoldedKindsAreNotConfirmed(t *testing.T) {
-	b := bug{Findings: []string{"b"}, Script: "s"}
-	r := row{
-		Probe: &probeResult{Findings: []finding{{ID: "a:1", Also: []string{"b:2", "c:3", "c:4"}}}},
-		Bugs:  []bug{b}, Reproduced: map[string]string{"s": "two holders"},
+func TestHeadline(t *testing.T) {
+	withBug := func(library string, s status, found string) *row {
+		return &row{
+			Package: library, Probe: &probeResult{Findings: []finding{{ID: found}}},
+			Bugs: []bug{{Findings: []string{"a"}, Script: "s", Status: s}}, Reproduced: map[string]string{"s": "two holders"},
+		}
 	}
-	var kinds []string
-	for _, u := range r.Unconfirmed() {
-		kinds = append(kinds, u.Kind)
-	}
-	if diff := cmp.Diff([][]string{{"b:2"}, {"a", "c"}}, [][]string{r.FoundAs(b), kinds}); diff != "" {
-		t.Errorf("found as, and unconfirmed (-want +got):\n%s", diff)
-	}
-}
-
-func TestHeadlineLeavesOutModelsAndQueues(t *testing.T) {
-	c, err := load(root, mustRead[lock]("rows/models", "rows/queues"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := c.Headline(); !strings.HasPrefix(got, "Of 0 published") {
-		t.Error(got)
-	}
-}
-
-func TestHeadlineCountsALibraryOnce(t *testing.T) {
-	passed := &probeResult{Verdict: "ok"}
+	application := withBug("application", reported, "a")
+	application.Application = true
 	c := card{Rows: []*row{
-		{Package: "a", Probe: passed}, {Package: "a", Probe: passed, Bugs: []bug{{Script: "s"}}, Reproduced: map[string]string{"s": "two holders"}},
-		{Package: "b", Probe: passed}, {Package: "b"},
-		{Package: "c", Probe: passed},
+		withBug("twice", reported, "a"), withBug("twice", undocumented, "a"), withBug("twice", undocumented, "other"),
+		withBug("documented", documented, "a"), withBug("missed", reported, "other"),
+		{Package: "passed", Probe: &probeResult{Verdict: "ok"}}, application,
 	}}
-	const want = "Of 3 published lock libraries, 1 have a confirmed violation and 1 showed none; 1 undecided."
+	const want = "The probes found a confirmed bug in 1 of 4 published lock libraries, and missed a known one in 1 more."
 	if got := c.Headline(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -152,10 +152,10 @@
         read. It takes a SIGTERM during a pause of more than 15 s. Any standby can then acquire the Lease while the
         successor still leads.
       script: stale_release.py
-      status: documented
-      source: https://pkg.go.dev/k8s.io/client-go@v0.34.3/tools/leaderelection
+      status: fixed
+      source: https://pkg.go.dev/k8s.io/client-go@v0.38.0/tools/leaderelection
       note: >-
-        Only in general: client-go's election "does not guarantee that only one client is acting as a leader". By the
+        In general, client-go's election "does not guarantee that only one client is acting as a leader". By the
         source of client-go, v0.33.5 does not have the fault, v0.37.4 has it, and v0.38.0 has a fix.
       report: kube-scheduler-stale-release.md
 

@@ -32,9 +32,9 @@
         `release` decides by the record that it last observed, and then overwrites the one that it has just read. Any
         candidate, the old leader included, can then acquire the Lease while the successor still leads.
       script: stale_release.go
-      status: documented
-      source: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection
-      note: Only by the same general warning. The source of v0.38.0 has a fix.
+      status: fixed
+      source: https://pkg.go.dev/k8s.io/client-go@v0.38.0/tools/leaderelection
+      note: We have read the fix in the source of v0.38.0, but have not run it. The package's general warning covers this too.
       report: client-go-stale-release.md
     - title: With ReleaseOnCancel, a leader that is cut off stops after its successor has begun
       cause: >-
@@ -43,7 +43,9 @@
       script: late_stop.go
       status: documented
       source: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection
-      note: Only by the same general warning.
+      note: >-
+        By the same general warning. Our adapter sets no timeout for requests; with the one that `NewFromKubeconfig` sets,
+        the overlap is at most 2 s at the usual durations.
       report: client-go-late-stop.md
 
 - id: redsync
@@ -132,7 +134,7 @@
     the lock delay sleeps for 5s. The newest release, v1.35.0, needs Go 1.26.9 and was not run.
   docs: https://pkg.go.dev/github.com/hashicorp/consul/api#Lock.Lock
   bugs:
-    - title: A holder that is cut off is not told that it has lost the lock
+    - title: A holder that is cut off learns of its loss only when TCP gives up
       findings: [renewal/any/told-late]
       cause: >-
         Only `monitorLock` closes the channel, when its blocking query returns. That query has no timeout, and `Lock`

@@ -20,7 +20,7 @@
       source: https://github.com/redisson/redisson/issues/7272
       note: Issue 5358 describes it too. Version 3.16.3 had fixed the same symptom, reported as issue 2714.
       report: redisson-interrupted-lock.md
-    - title: One silent connection lets a lock that is taken over another expire
+    - title: One silent connection stalls the renewal of the client's other locks
       findings: [retry/any/lease-lost]
       cause: >-
         One `RenewalTask` renews all exclusive locks of a client, and starts a round only when the last has ended. A
@@ -76,7 +76,7 @@
       cause: >-
         When a heartbeat is refused, `sendHeartbeat` forgets whichever lease the client has for that key. If the
         heartbeat was delayed for a lease and the client has acquired the lock again, the new lease expires. Its holder
-        is told in time.
+        is told in time. A thread that first releases its lost lease waits for that heartbeat, and is safe.
       script: LateHeartbeat.java
       status: undocumented
       note: >-
@@ -108,7 +108,7 @@
     separate hosts. It has no deadline or loss signal.
   docs: https://github.com/lukas-krecan/ShedLock/blob/master/README.md#jdbctemplate
   bugs:
-    - title: A late unlock ends a newer lease of the same host
+    - title: An unlock after lockAtMostFor ends a newer lease of the same host
       findings: [release/late/two-holders]
       cause: >-
         The statement from `getUnlockStatement` checks the lock's name and `locked_by`, which is the same for every
@@ -170,7 +170,7 @@
     `ConnectionStateListener` reports `SUSPENDED` or `LOST`.
   docs: https://curator.apache.org/docs/recipes-shared-reentrant-lock
   bugs:
-    - title: A thread can reenter a lock that it has lost
+    - title: A thread that ignores the loss of its lock can reenter it
       findings: [A.reenter/after-fault/two-holders, A2.try+A.reenter/after-fault/two-holders]
       cause: >-
         `InterProcessMutex.internalLock` counts a reentry in memory, and the end of a session does not reset the count.

@@ -26,11 +26,12 @@
         `_processRefresh` skips the next ones, and nothing compares the time with `lockTimeout`. It takes a partition
         without a reset that lasts longer than the lease.
       script: silent_partition.mjs
-      status: undocumented
+      status: documented
+      source: https://github.com/swarthy/redis-semaphore/issues/199
       note: >-
-        The README promises the callback only when a refresh detects the loss, but does not warn of this case. In issue
-        199, about a refresh that times out, the maintainer calls connection errors out of scope, and advises the
-        `error` event of ioredis. In our test that fired only with `socketTimeout`, which is off by default.
+        The README promises the callback only when a refresh detects the loss. In that issue, about a refresh that times
+        out, the maintainer calls connection errors out of scope, and advises the `error` event of ioredis. In our test
+        that fired only with `socketTimeout`, which is off by default.
       report: redis-semaphore-silent-partition.md
 
 - id: redlock
@@ -49,10 +50,11 @@
     README describes no deadline. Version 5 has only betas.
   docs: https://www.npmjs.com/package/redlock/v/4.2.0
   bugs:
-    - title: While one server of three is down, nobody acquires a free lock
+    - title: One unreachable server of three stalls every acquire
       cause: >-
-        `_lock` waits for every server's reply, with no timeout, and ioredis queues a command until it has reconnected.
-        `enableOfflineQueue: false` helps if the server is down, but not if it is silent. The probes judge progress only
+        `_lock` waits for every server's reply, with no timeout. If a server is down, ioredis queues the command until it
+        has failed to reconnect 20 times, and a lease that is shorter than that has expired by then.
+        `enableOfflineQueue: false` helps in that case, but not if the server is silent. The probes judge progress only
         after a fault has ended.
       script: one_server_down.mjs
       status: reported
@@ -193,5 +195,7 @@
         directory is missing and `onCompromised` is called, which by default throws an uncaught exception.
       script: compromised_after_release.mjs
       status: undocumented
-      note: The README does not mention it, and a search of the issues found no report.
+      note: >-
+        The README does not mention it, and a search of the issues found no report. Commit 09d78de, perhaps of a pull
+        request, has the missing check.
       report: proper-lockfile-compromised-after-release.md

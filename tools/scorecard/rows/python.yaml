@@ -75,7 +75,8 @@
         with a reply. The acquire then waits until it gets the slot. The script provokes it with short timeouts and a
         busy event loop.
       script: lost_timeout.py
-      status: undocumented
+      status: inherited
+      source: https://github.com/python/cpython/issues/86296
       note: >-
         The library uses asyncio correctly; the defect is CPython's issue 86296. A search of a copy of GitHub's issues
         found none of this project.
