@@ -1,6 +1,6 @@
 #!/bin/sh
-# Measures results/headline and results/lockbench again, and puts the figures into
-# results/headline.md. It takes about an hour on two cores that do nothing else:
+# Measures results/headline.md and results/lockbench again. It takes about an hour on two cores that
+# do nothing else:
 #
 #	results/make.sh                     all of it
 #	results/make.sh headline            the headline table
@@ -32,24 +32,23 @@ measure() {
 	reported "$work/lockbench" "$@" --out "$out" && rm "$out/result.bench"
 }
 
-# cell BACKEND NAME KINDS FLAGS: one row of the headline table. locksim draws faults of the
-# given kinds at random; lockbench applies those of FLAGS throughout.
-cell() {
-	backend=$1 out=$work/new/headline/$1-$2 kinds=$3
-	shift 3
-	mkdir -p "$out" &&
-		reported "$work/locksim" run --backend "$backend" --faults "$kinds" --duration 10s --seeds 1 --out "$work/run" --json "$out/run.json" &&
-		reported "$work/lockbench" acquire --backend "$backend" --cases uncontended --duration 1m "$@" --json "$out/acquire.json" &&
-		reported "$work/lockbench" failover --backend "$backend" --failures crash --duration 3m "$@" --json "$out/failover.json"
-}
-
+# headline: the output of the README's command, with a heading.
 headline() {
-	for store in nats dynamodb kubernetes; do
-		cell $store none none &&
-			cell $store skew clock-offset,clock-jump --clock-offset 10s &&
-			cell $store latency latency,jitter --latency 20ms &&
-			cell $store partition partition,partition-requests,partition-replies --partition 500ms || return
-	done
+	mkdir -p "$work/new"
+	cd "$work"
+	command="locksim run --backend nats,dynamodb,kubernetes"
+	reported ./$command >table || { cd "$root" && return 1; }
+	cd "$root"
+	cat >"$work/new/headline.md" <<END
+# The reference lock on three stores, under faults
+
+This is the output of \`$command\` on $(date +%F), at commit $(git rev-parse --short=8 HEAD).
+It took $(($(date +%s) - begun)) s on $(nproc) cores, which the clients and the server share. \`results/make.sh headline\` writes this page.
+
+\`\`\`text
+$(cat "$work/table")
+\`\`\`
+END
 }
 
 # redisson: tunes the adapter in adapters/libraries, with the flags that keep a dozen JVMs small.
@@ -94,16 +93,16 @@ for name in "$@"; do
 	else
 		echo "$name: not made:" && tail "$work/log"
 		missing="$missing $name"
-		rm -rf "${work:?}/new/$name" "${work:?}/new/lockbench/$name"
+		rm -rf "${work:?}/new/lockbench/$name"
 	fi
 done
-for made in "$work"/new/headline "$work"/new/lockbench/*; do
-	[ -d "$made" ] || continue
+for made in "$work"/new/headline.md "$work"/new/lockbench/*; do
+	[ -e "$made" ] || continue
 	to=results/${made#"$work"/new/}
 	rm -rf "$to"
 	cp -R "$made" "$to"
 done
-go test ./tools/figures -run TestDocumentsMatchResults -update
+go test ./tools/figures -update
 if [ -n "$missing" ]; then
 	echo "not made:$missing" >&2
 	exit 2

@@ -3,64 +3,55 @@ package figures_test
 import (
 	"flag"
 	"os"
-	"strconv"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
-	"testing/fstest"
-
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/lockproof/lockproof/tools/figures"
 )
 
-var update = flag.Bool("update", false, "write the table into results/headline.md")
+const root = "../.."
 
-func TestDocumentsMatchResults(t *testing.T) {
-	const page, begin, end = "../../results/headline.md", "<!-- table results/headline headline -->", "<!-- /table -->"
-	text, err := os.ReadFile(page)
+var update = flag.Bool("update", false, "copy the table of results/headline.md into the README")
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	head, rest, _ := strings.Cut(string(text), begin)
-	got, tail, found := strings.Cut(rest, end)
-	if !found {
-		t.Fatalf("%s has nothing between %s and %s", page, begin, end)
-	}
-	want, err := figures.Headline(os.DirFS("../../results/headline"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if *update {
-		if err := os.WriteFile(page, []byte(head+begin+want+end+tail), 0o644); err != nil {
+	return string(text)
+}
+
+// words returns text with one space between its words.
+func words(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// comparison matches the table of locksim run with several backends.
+var comparison = regexp.MustCompile(`(?m)^ +acquire +failover\nstore .*\n(?:\w.*\n)+`)
+
+func TestREADMEHasTheHeadlineTable(t *testing.T) {
+	readme := read(t, "README.md")
+	got, want := comparison.FindString(readme), comparison.FindString(read(t, "results/headline.md"))
+	switch {
+	case got == "" || want == "":
+		t.Fatal("the README or results/headline.md has no table")
+	case *update:
+		if err := os.WriteFile(filepath.Join(root, "README.md"), []byte(strings.Replace(readme, got, want, 1)), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	} else if diff := cmp.Diff(got, want); diff != "" {
-		t.Errorf("%s differs from its result files (-document +files); go test ./tools/figures -update writes it:\n%s", page, diff)
+	case got != want:
+		t.Errorf("the README has\n%s\nbut the result is\n%s\ngo test ./tools/figures -update copies it", got, want)
 	}
 }
 
-// benchResult returns a result file with the given cells, each with a median of 1.5ms.
-func benchResult(cells ...string) *fstest.MapFile {
-	for i, c := range cells {
-		cells[i] = `{"name":"` + strconv.Itoa(i) + `","distributions":[{"count":9,"quantiles":[{"share":0.5,"value":1500000}]}],` + c + `}`
+func TestGuideQuotesTheExample(t *testing.T) {
+	example := words(read(t, "examples/sqlstore/store.go") + read(t, "examples/sqlstore/store_test.go"))
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "docs/guides/write-a-backend.md"), -1)
+	if len(blocks) == 0 {
+		t.Error("the guide has no code")
 	}
-	return &fstest.MapFile{Data: []byte(`{"schema":"lockproof.bench/v1","kind":"compare","cells":[` + strings.Join(cells, ",") + `]}`)}
-}
-
-func TestHeadline(t *testing.T) {
-	root := fstest.MapFS{}
-	for _, store := range []string{"nats", "dynamodb", "kubernetes"} {
-		for _, fault := range []string{"none", "skew", "latency", "partition"} {
-			dir := store + "-" + fault
-			root[dir+"/run.json"] = &fstest.MapFile{Data: []byte(`{"verdict":"ok"}`)}
-			root[dir+"/acquire.json"] = benchResult(`"labels":[{"key":"latency","value":"20ms"}]`)
-			root[dir+"/failover.json"] = benchResult(`"overlaps":0`)
+	for _, block := range blocks {
+		if !strings.Contains(example, words(block[1])) {
+			t.Errorf("examples/sqlstore does not have this code of the guide:\n%s", block[1])
 		}
-	}
-	root["nats-skew/failover.json"] = benchResult(`"overlaps":1`)
-	root["nats-none/run.json"].Data = []byte(`{"verdict":"unknown"}`)
-	const want = "| NATS | none | unknown | 1.5ms | - | 1.5ms | - |\n| NATS | clock skew | violation | 1.5ms | - | 1.5ms | - |\n| NATS | latency 20ms | ok |"
-	if got, err := figures.Headline(root); err != nil || !strings.Contains(got, want) {
-		t.Errorf("%s\nwant\n%s\n%v", got, want, err)
 	}
 }
