@@ -66,7 +66,11 @@ type httpStore struct {
 }
 
 func testHTTPStore(t *testing.T, bug string, options ...locktest.Option) {
-	locktest.Backend(t, serveStore(t), func(_ context.Context, address string) (lock.Store, error) {
+	server := serveStore(t)
+	locktest.Backend(t, server, func(_ context.Context, address string) (lock.Store, error) {
+		if bug == "bypasses the proxy" {
+			address = server
+		}
 		return httpStore{&http.Client{Transport: new(http.Transport)}, address, bug}, nil
 	}, options...)
 }
@@ -132,6 +136,13 @@ func TestBackendProbesOwnRequests(t *testing.T) {
 	slow.Test(t)
 	out := child(t, "store: assumes its write")
 	if !strings.Contains(out, "--- FAIL: TestChild/probe") || !strings.Contains(out, "POST /swap") || strings.Contains(out, "FAIL: TestChild/contract") {
+		t.Error(out)
+	}
+}
+
+func TestBackendNoticesBypass(t *testing.T) {
+	slow.Test(t)
+	if out := child(t, "store: bypasses the proxy", "-test.skip=/^(probe|none)$"); !strings.Contains(out, "without a request to the client's proxy") {
 		t.Error(out)
 	}
 }

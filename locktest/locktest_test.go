@@ -35,7 +35,7 @@ func TestChild(t *testing.T) {
 		runLiveChild(t, role)
 	case "":
 		t.Skip("helper for other tests")
-	case "store: ignores the revision", "store: assumes its write":
+	case "store: ignores the revision", "store: assumes its write", "store: bypasses the proxy":
 		testHTTPStore(t, strings.TrimPrefix(role, "store: "))
 	case "broken":
 		locktest.Run(t, models.NATSLock().Spec, locktest.Faults("none", "network"))

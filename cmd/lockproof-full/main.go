@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/signal"
 
 	"k8s.io/klog/v2"
 
@@ -34,6 +35,7 @@ Usage:
 func main() {
 	release := container.KeepCluster() // one cluster serves the whole command
 	code := run(os.Args[1:])
+	signal.Ignore(os.Interrupt) // kind inherits that, so Ctrl-C cannot leave half a cluster behind
 	if err := release(); err != nil {
 		fmt.Fprintln(os.Stderr, lookup.Full+":", cli.ErrorText(err))
 		code = cmp.Or(code, report.ExitCannotRun)

@@ -27,6 +27,8 @@ type Row struct {
 	Failover  Times  `json:"failover"`
 	// Doubts lists what has gone wrong in the benchmarks. With any, the verdict is at best unknown.
 	Doubts []string `json:"-"`
+	// Violated is set if one of the Doubts is two holders that the lock should have prevented.
+	Violated bool `json:"-"`
 	// Notes qualify the times.
 	Notes []string `json:"-"`
 }
@@ -55,9 +57,13 @@ func (r *Row) addTo(v *view) {
 	v.Title += ", under " + r.Faults
 	v.Warnings = slices.Concat(v.Warnings, r.Doubts)
 	v.Notes = slices.Concat(v.Notes, r.Notes)
-	if len(r.Doubts) > 0 && v.Verdict == verdict.OK {
+	switch {
+	case r.Violated && v.Verdict != verdict.Violation:
+		v.Verdict = verdict.Violation
+		v.Outcome = "two clients held the lock at once in a benchmark"
+	case len(r.Doubts) > 0 && v.Verdict == verdict.OK:
 		v.Verdict = verdict.Unknown
-		v.Outcome += " in the run, but a benchmark has failed"
+		v.Outcome += " in the run, but its benchmarks leave doubts"
 	}
 }
 

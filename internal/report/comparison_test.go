@@ -30,6 +30,8 @@ func missingStore() Section {
 
 func TestComparisonExitCode(t *testing.T) {
 	ok := comparedSection(passing(), "nats", "latency")
+	overlap := comparedSection(passing(), "etcd", "latency", "two holders")
+	overlap.Row.Violated = true
 	for name, c := range map[string]struct {
 		other Section
 		want  int
@@ -37,6 +39,7 @@ func TestComparisonExitCode(t *testing.T) {
 		"both pass":           {comparedSection(passing(), "etcd", "latency"), ExitOK},
 		"a benchmark fails":   {comparedSection(passing(), "etcd", "latency", "two holders"), ExitUnknown},
 		"a run and its bench": {comparedSection(violating(), "etcd", "latency", "two holders"), ExitViolation},
+		"two holders":         {overlap, ExitViolation},
 		"a store is missing":  {missingStore(), ExitCannotRun},
 	} {
 		if got := ExitCode(nil, ok, c.other); got != c.want {

@@ -18,6 +18,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/fault"
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
@@ -221,22 +222,30 @@ func (c *comparedStore) play(ctx context.Context) error {
 	}
 	running.Wait()
 	c.err = cmp.Or(errs...)
+	var groups []faultGroup // those that have a result
 	for i, group := range c.groups {
 		if errs[i] != nil {
 			continue
 		}
 		section := report.Section{Summary: search.Summarize(results[i]), NotTested: c.notTested}
-		c.progress(fmt.Sprintf("%s under %s; measuring", report.Worst(section), group.name))
-		section.Row = c.measure(ctx, lab, group)
+		c.progress(fmt.Sprintf("%s under %s", report.Worst(section), group.name))
 		c.sections = append(c.sections, section)
+		groups = append(groups, group)
+	}
+	for i, group := range groups {
+		c.sections[i].Row = c.measure(ctx, lab, group, c.sections[i].Sample())
 	}
 	return lab.Close()
 }
 
-// measure runs the two benchmarks of a row.
-func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group faultGroup) *report.Row {
+// measure runs the two benchmarks of the row that has the given run.
+func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group faultGroup, run *executor.Result) *report.Row {
 	row := &report.Row{Faults: group.name, Condition: group.condition}
-	s := c.scenarios[0]
+	if ctx.Err() != nil {
+		row.Doubts = []string{"interrupted before the benchmarks"}
+		return row
+	}
+	s := run.Scenario
 	target := bench.Target{Subject: c.subject, Backend: c.name, Backends: lab.Backends, Lab: lab, TTL: s.TTL.D(), RenewEvery: s.RenewEvery.D()}
 	if s.OtherSubject != "" {
 		row.Notes = []string{"two subjects are not timed together; see lockbench peers"}
@@ -246,6 +255,7 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 		row.Notes = []string{"not timed: " + err.Error()}
 		return row
 	}
+	c.progress("timing acquires and failovers under " + group.name)
 	faults := []fault.Plan{{group.background}}
 	acquire, err := bench.Acquire(ctx, bench.AcquireConfig{
 		Target: target, Faults: faults, Cases: []bench.Case{bench.Uncontended}, Samples: comparedAcquires,
@@ -255,6 +265,10 @@ func (c *comparedStore) measure(ctx context.Context, lab *executor.Lab, group fa
 		Target: target, Faults: faults, Failures: []fault.Effect{fault.Crash}, Samples: comparedFailovers,
 	})
 	row.Failover = timesOf(row, "failover", failover, err)
+	// A benchmark counts every overlap, as if the lock told its holder when the lease expires. For a lock that was not
+	// seen to do that, an overlap may be only a limitation.
+	tellsExpiry := slices.ContainsFunc(run.History, func(e history.Event) bool { return e.Op == history.OpExpire })
+	row.Violated = tellsExpiry && (acquire != nil && acquire.Failed || failover != nil && failover.Failed)
 	return row
 }
 

@@ -103,6 +103,9 @@ func (f *doctorFlags) run(cmd *cobra.Command, names []string) error {
 			return err
 		}
 	}
+	if f.install && !lookup.IsFull() && slices.Contains(names, backend.KindCluster) {
+		return lookup.HandOver(cmd.Context(), "pulling the image of kind")
+	}
 	if f.install {
 		if err := install(cmd.Context(), kinds, len(names) > 0, cmd.ErrOrStderr()); err != nil {
 			return err

@@ -24,8 +24,7 @@ var Clone = cli.SourceDir
 // or if the clone has changed since this program was built, so that the two programs would not match.
 func builtPath() string {
 	clone := Clone()
-	// Another user may have made a directory of that name since, and must not choose what this user runs.
-	if info, err := os.Stat(filepath.Join(clone, "go.work")); clone == "" || err != nil || !tempdir.IsOwn(info) {
+	if clone == "" || !isOwn(clone) || !isOwn(filepath.Join(clone, "go.work")) {
 		return ""
 	}
 	cache, err := os.UserCacheDir()
@@ -40,10 +39,23 @@ func builtPath() string {
 	return filepath.Join(cache, "lockproof", fmt.Sprintf("%s-%x", Full, hash[:8]), name)
 }
 
+// isOwn reports whether this user owns the file, or the link if it is one. Another user may have made a directory with the
+// clone's name after the clone was removed, and must not choose what this user runs.
+func isOwn(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && tempdir.IsOwn(info)
+}
+
 // findBuilt returns the path of what buildFull has built, or "" if that is missing or out of date.
 func findBuilt() string {
 	path := builtPath()
-	if _, err := os.Stat(path); err != nil || checkAge(Clone(), path) != nil {
+	built, err := os.Stat(path)
+	if err != nil || checkAge(Clone(), path) != nil {
+		return ""
+	}
+	// This program may have been built again for a change that checkAge cannot see, such as to an embedded file.
+	self, _ := os.Executable()
+	if info, err := os.Stat(self); err != nil || built.ModTime().Before(info.ModTime()) {
 		return ""
 	}
 	return path

@@ -49,6 +49,16 @@ func TestFullIsBuiltWhenNeeded(t *testing.T) {
 	if found, err := FindFull(t.Context()); found != built || exec.CommandContext(t.Context(), built).Run() != nil {
 		t.Errorf("built %s, and then found %s, %v", built, found, err)
 	}
+	beforeThisProgram := time.Now().AddDate(-10, 0, 0)
+	if err := os.Chtimes(built, beforeThisProgram, beforeThisProgram); err != nil {
+		t.Fatal(err)
+	}
+	if path, err := FindFull(t.Context()); err == nil {
+		t.Errorf("found %s, which is older than this program", path)
+	}
+	if _, err := needFull(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	later := time.Now().Add(time.Hour)
 	if err := os.Chtimes(filepath.Join(root, "go.mod"), later, later); err != nil {
 		t.Fatal(err)

@@ -43,14 +43,14 @@ func CheckLinked(ctx context.Context, subject, backendName string) error {
 	server, _ := local.FindKind(Servers(), k.Server)
 	switch {
 	case k.Open == nil:
-		return handOver(ctx, "backend "+k.Name)
+		return HandOver(ctx, "backend "+k.Name)
 	case !(scenario.Scenario{Subject: subject}).ImpliesProcesses() && !strings.HasPrefix(subject, scenario.ApplicationPrefix):
 		if _, err := registry.Find(subject); err != nil {
 			return nil // no reason to install anything: Subject reports it
 		}
-		return handOver(ctx, "subject "+subject+" on "+k.Name)
+		return HandOver(ctx, "subject "+subject+" on "+k.Name)
 	case server.Elsewhere() != "":
-		return handOver(ctx, server.Elsewhere()+" is set; unless you unset it or use --backend "+TCPBackend+", that")
+		return HandOver(ctx, server.Elsewhere()+" is set; unless you unset it or use --backend "+TCPBackend+", that")
 	case !server.IsChild():
 		return PreferFull(ctx) // it may find the server in Docker
 	}
@@ -65,7 +65,9 @@ func PreferFull(ctx context.Context) error {
 	return nil
 }
 
-func handOver(ctx context.Context, what string) error {
+// HandOver returns a *cli.HandOverError to [Full], which it builds if it can and must. Any other error says that
+// the thing which "what" names needs that program.
+func HandOver(ctx context.Context, what string) error {
 	path, err := needFull(ctx)
 	if err != nil {
 		return fmt.Errorf("%s needs %w", what, err)

@@ -100,7 +100,12 @@ var testcontainersMu sync.Mutex
 // reaps orphaned containers, but needs another image and the engine's socket, and ours exit by
 // themselves (see containerScript). Testcontainers reads this setting only from the
 // environment, once per process. A value set by the user is kept.
-func testcontainersClient(ctx context.Context) (*dockerClient, error) {
+func testcontainersClient(ctx context.Context) (_ *dockerClient, err error) {
+	defer func() {
+		if failure := recover(); failure != nil { // it panics if the engine fails after its first reply
+			err = fmt.Errorf("%v", failure)
+		}
+	}()
 	testcontainersMu.Lock()
 	defer testcontainersMu.Unlock()
 	if _, set := os.LookupEnv(ryukVariable); !set {

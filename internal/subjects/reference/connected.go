@@ -23,6 +23,7 @@ type Opener func(ctx context.Context, address string) (lock.Store, error)
 // would multiply the probes.
 func Connected(open Opener) subjects.Subject {
 	s := Subject()
+	s.Name = "lock" // not the name of a built-in subject, whose use of the proxy would be taken for granted
 	s.RealServer = true
 	s.New = func(env subject.Env) (subject.Locker, error) {
 		store, err := open.retry(env)

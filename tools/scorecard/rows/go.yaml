@@ -34,7 +34,9 @@
       script: stale_release.go
       status: fixed
       source: https://pkg.go.dev/k8s.io/client-go@v0.38.0/tools/leaderelection
-      note: We have read the fix in the source of v0.38.0, but have not run it. The package's general warning covers this too.
+      note: >-
+        It counts despite the package's general warning, because `release` is described as giving up only a Lease that
+        this leader holds, and the authors have changed it. We have read that fix, but have not run it.
       report: client-go-stale-release.md
     - title: With ReleaseOnCancel, a leader that is cut off stops after its successor has begun
       cause: >-
