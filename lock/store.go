@@ -10,6 +10,7 @@ import (
 // "the key does not exist". Revisions are compared for equality only, unless
 // the store's Capabilities say that they are ordered.
 //
+// Every write makes a new version, even if it leaves the value as it was.
 // A store must never give two different versions of a key the same Revision,
 // not even across a deletion: takeover is safe only because a late write that
 // names an old Revision cannot match a newer version.

@@ -28,11 +28,12 @@ import (
 //
 // There are four subtests, of which the first that fails ends the test:
 //
-//   - "contract" runs the cases of package backendtest, without faults.
+//   - "contract" runs the cases of package backendtest, and then makes calls whose replies stop short of their end.
 //   - "probe" runs package lock on the store, and tries each fault at each request that the store sends to its server.
 //   - "none" and "all" are random runs of that lock, without faults and with them.
 //
-// They take a few minutes, and print their progress. The options apply to the last three, as in [Run].
+// They take a few minutes, and print their progress. With -v they also say what was not tested.
+// The options apply to the last three, as in [Run].
 //
 // For a store without a network, such as one in files, pass an empty address. Its own requests then get no faults,
 // and there are no probes.
@@ -72,17 +73,7 @@ const storeName = "store"
 // because later failures are usually its consequences.
 func testContract(t *testing.T, address string, open reference.Opener) {
 	t.Helper()
-	var stores [2]lock.Store
-	for i := range stores {
-		ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
-		store, err := open(ctx, address)
-		cancel()
-		if err != nil {
-			t.Fatalf("open the store: %v", err)
-		}
-		t.Cleanup(func() { reference.CloseStore(store) })
-		stores[i] = store
-	}
+	stores := [2]lock.Store{openStore(t, open, address), openStore(t, open, address)}
 	for _, c := range backendtest.Cases() {
 		passed := t.Run(c.Name, func(t *testing.T) {
 			if why := c.Skip(stores[0]); why != "" {
@@ -96,6 +87,22 @@ func testContract(t *testing.T, address string, open reference.Opener) {
 			return
 		}
 	}
+	if address != "" {
+		testPartialReplies(t, address, open, stores[0])
+	}
+}
+
+// openStore opens a store, which is closed at the end of t.
+func openStore(t *testing.T, open reference.Opener, address string) lock.Store {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), reference.OpenTimeout)
+	defer cancel()
+	store, err := open(ctx, address)
+	if err != nil {
+		t.Fatalf("open the store: %v", err)
+	}
+	t.Cleanup(func() { reference.CloseStore(store) })
+	return store
 }
 
 // inProcess returns the backend of a store without a network.

@@ -2,9 +2,11 @@ package locktest_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -82,19 +84,33 @@ func (s httpStore) send(ctx context.Context, path string, m message) (lock.Recor
 	if !utf8.ValidString(m.Key) { // JSON would change it
 		return lock.Record{}, lock.ErrRefused
 	}
-	request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.address+path, bytes.NewReader(body))
+	if ctx.Err() != nil {
+		return lock.Record{}, lock.CauseOf(ctx)
+	}
+	requestCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	forgetContext := context.AfterFunc(ctx, cancel)
+	defer forgetContext()
+	request, _ := http.NewRequestWithContext(requestCtx, http.MethodPost, "http://"+s.address+path, bytes.NewReader(body))
 	reply, err := s.client.Do(request)
 	if err != nil {
 		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
 	}
 	defer reply.Body.Close()
+	if s.bug == "reads the body without a context" {
+		forgetContext()
+	}
 	for definite, status := range statuses {
 		if reply.StatusCode == status {
 			return lock.Record{}, definite
 		}
 	}
 	var answer message
-	if err := json.NewDecoder(reply.Body).Decode(&answer); err != nil {
+	text, err := io.ReadAll(reply.Body)
+	if err != nil && s.bug == "takes a short reply for no key" && ctx.Err() == nil {
+		return lock.Record{}, lock.ErrNotFound
+	}
+	if err := cmp.Or(err, json.Unmarshal(text, &answer)); err != nil {
 		return lock.Record{}, errors.Join(errors.New(err.Error()), ctx.Err())
 	}
 	return answer.Record, nil
@@ -131,7 +147,23 @@ func TestBackendStopsAtTheContract(t *testing.T) {
 	}
 }
 
-// The contract cannot see this bug, which takes a broken connection.
+func TestBackendStopsRepliesShort(t *testing.T) {
+	for bug, want := range map[string]string{
+		"takes a short reply for no key":   "reply-to-Get-is-cut-off",
+		"reads the body without a context": "reply-to-Get-hangs",
+	} {
+		t.Run(want, func(t *testing.T) {
+			if strings.HasSuffix(want, "hangs") {
+				slow.Test(t)
+			}
+			if out := child(t, "store: "+bug, "-test.run=^TestChild$/^contract$/^"+want); !strings.Contains(out, "--- FAIL: TestChild/contract/"+want) {
+				t.Error(out)
+			}
+		})
+	}
+}
+
+// The contract cannot see this bug, which takes a broken connection and a second client.
 func TestBackendProbesOwnRequests(t *testing.T) {
 	slow.Test(t)
 	out := child(t, "store: assumes its write")

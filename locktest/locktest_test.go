@@ -30,13 +30,16 @@ func TestExample(t *testing.T) { testMyLock(t) }
 
 // TestChild is a helper that other tests run in a child process, where it fails.
 func TestChild(t *testing.T) {
-	switch role := os.Getenv(childVariable); role {
+	role := os.Getenv(childVariable)
+	if bug, ok := strings.CutPrefix(role, "store: "); ok {
+		testHTTPStore(t, bug)
+		return
+	}
+	switch role {
 	default:
 		runLiveChild(t, role)
 	case "":
 		t.Skip("helper for other tests")
-	case "store: ignores the revision", "store: assumes its write", "store: bypasses the proxy":
-		testHTTPStore(t, strings.TrimPrefix(role, "store: "))
 	case "broken":
 		locktest.Run(t, models.NATSLock().Spec, locktest.Faults("none", "network"))
 	case "probes":
