@@ -185,7 +185,9 @@ func (r record) addVerdicts(t *testing.T) {
 // addBlindReports adds the bugs of task queues that were chosen blind, and whose probes are known.
 func (r record) addBlindReports(t *testing.T) {
 	found := regexp.MustCompile("(?m)^- \\*\\*(.+)\\*\\* .*`([^`]+)` (?:now )?finds the bug")
-	reports := found.FindAllStringSubmatch(readText(t, "results/tasks.md"), -1)
+	_, section, _ := strings.Cut(readText(t, "results/blind.md"), "\n## Queues and file locks")
+	section, _, _ = strings.Cut(section, "\n## ")
+	reports := found.FindAllStringSubmatch(section, -1)
 	if len(reports) == 0 {
 		t.Error("no probe was found for the reports that were chosen blind")
 	}
