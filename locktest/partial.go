@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -158,7 +159,7 @@ func (p *partialProxy) serve(ctx context.Context, client net.Conn, address strin
 		if err != nil {
 			return
 		}
-		data := append(held, buffer[:n]...)
+		data := slices.Concat(held, buffer[:n])
 		held = nil
 		if p.withholds.Load() {
 			held = bytes.Clone(data[len(data)-1:])
