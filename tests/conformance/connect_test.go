@@ -26,6 +26,7 @@ var serversOnly = map[string]string{
 	"docstore-mem":          "it ends with the process",
 	"redis-replica":         "it is the same store as redis",
 	"nats-cluster":          "it is the same store as nats",
+	"kind":                  "it is the same store as kubernetes",
 	"docstore-dynamodb":     "dynamodb is the better way to the same server",
 	"docstore-firestore":    "lockrun does not know it yet",
 	"kubernetes-annotation": "it needs an object to annotate",
