@@ -21,10 +21,11 @@ import (
 //	}
 //
 // address is the host:port of a running server, which must accept a hundred connections. The test leaves its keys there.
-// open must return a store with
-// connections of its own, all of them to the address that it is given. That is usually a proxy, which injects the
-// faults. open is called for each client, and again if it fails during a fault. Its context ends when it returns.
-// If the store has a method Close, the test calls it.
+//
+// open is called for each client of the test. It must return a store with connections of its own, all of them to the
+// address that open is given. That is usually a proxy, which injects the faults. If open fails during a fault, it is
+// called again. The context ends when open returns, so the store must not keep it. If the store has a method Close,
+// the test calls it.
 //
 // There are four subtests, of which the first that fails ends the test:
 //

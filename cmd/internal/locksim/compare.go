@@ -43,11 +43,22 @@ type faultGroup struct {
 	condition  string
 }
 
+// The sizes of the faults during the benchmarks. They do not affect the random runs, which draw their own.
+const (
+	// skewTTLs is the difference between the clients' wall clocks, in multiples of the ttl. It is so large that a lock
+	// which compares wall clocks finds even a new lease expired.
+	skewTTLs = 10
+	// partitionDivisor gives the length of a partition, as a fraction of the ttl. A holder must be able to survive it,
+	// because the failover that is timed is the one after its crash.
+	partitionDivisor = 4
+	// latency is the delay of each message, about that between two regions of one continent.
+	latency = 20 * time.Millisecond
+)
+
 // faultGroups returns the rows of each store, for a lock with the given ttl.
 func faultGroups(ttl time.Duration) []faultGroup {
-	skew := 10 * ttl     // any lock that compares wall clocks would notice
-	partition := ttl / 4 // a holder should survive it, because only its crash is timed
-	latency := 20 * time.Millisecond
+	skew := skewTTLs * ttl
+	partition := ttl / partitionDivisor
 	return []faultGroup{{
 		name:       "clock skew",
 		kinds:      []fault.Effect{fault.ClockOffset, fault.ClockRate, fault.ClockJump},
@@ -133,7 +144,8 @@ func (f *runFlags) compare(cmd *cobra.Command) error {
 	}
 	var sections []report.Section
 	for _, store := range stores {
-		if store.err = cmp.Or(store.err, context.Cause(ctx)); store.err == nil {
+		store.err = cmp.Or(store.err, context.Cause(ctx)) // after an interrupt, the remaining stores are not run
+		if store.err == nil {
 			out.addError(store.play(ctx))
 		}
 		sections = append(sections, store.sections...)
