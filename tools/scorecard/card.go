@@ -82,8 +82,10 @@ type finding struct {
 	Title      string   `json:"title"`
 	Limitation bool     `json:"limitation"`
 	Warning    bool     `json:"warning,omitempty"`
-	Probe      string   `json:"probe"`
-	Story      []string `json:"story,omitempty"`
+	// Undecided reports that locksim could not confirm a violation, which a stall of the host may have caused.
+	Undecided bool     `json:"unconfirmed,omitempty"`
+	Probe     string   `json:"probe"`
+	Story     []string `json:"story,omitempty"`
 }
 
 // A timing is the result of a benchmark.
@@ -219,6 +221,11 @@ func (r *row) Warnings() []finding {
 	return r.findings(func(f finding) bool { return f.Warning })
 }
 
+// Undecided returns the findings that locksim could not confirm. They do not count as violations.
+func (r *row) Undecided() []finding {
+	return r.findings(func(f finding) bool { return f.Undecided })
+}
+
 // Violations returns the violations that a bug caused.
 func (r *row) Violations(b bug) []finding {
 	return r.findings(func(f finding) bool { return f.violates() && slices.ContainsFunc(f.kinds(), b.shows) })
@@ -284,4 +291,4 @@ func (f finding) kinds() (all []string) {
 	return all
 }
 
-func (f finding) violates() bool { return !f.Limitation && !f.Warning }
+func (f finding) violates() bool { return !f.Limitation && !f.Warning && !f.Undecided }

@@ -200,6 +200,26 @@ func TestParseProbeNeedsCompleteRun(t *testing.T) {
 	}
 }
 
+// What locksim itself could not confirm is neither held against a lock, nor counted as a bug that was found.
+func TestUndecidedFindingIsNoViolation(t *testing.T) {
+	p, err := parseProbe([]byte(`{"verdict": "unknown", "message": "a finding did not recur", "exit_code": 2, "planned": 1,
+		"probes": [{"status": "violation"}], "findings": [{"id": "a", "title": "A", "grade": "violation", "unconfirmed": true}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := row{Probe: p}
+	if got, want := r.Verdict(), "Unknown: a finding did not recur"; got != want || len(r.Undecided()) != 1 {
+		t.Errorf("got %q and %d undecided findings, want %q and 1", got, len(r.Undecided()), want)
+	}
+	r.Bugs, r.Reproduced = []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, map[string]string{"s": "stuck"}
+	if len(r.Found()) > 0 {
+		t.Errorf("the row counts it as found: %s", r.Verdict())
+	}
+	if (caseResult{realBug: realBug{Want: []string{"a"}}, inBroken: p, inFixed: runWith()}).check() == nil {
+		t.Error("the corpus counts it as found")
+	}
+}
+
 func TestReproduced(t *testing.T) {
 	for output, want := range map[string]bool{
 		"log\ncontrol: one holder\nreproduced: two holders\n": true, "control: x\nreproduced: x": true, "log\nreproduced: x": false,
