@@ -32,8 +32,8 @@
 // demonstrates. The pages show a finding that has none of those kinds as unconfirmed.
 //
 // With -real-bugs it probes the cases of cases.yaml instead: bugs that people reported, each in a version
-// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes hours,
-// or half an hour with -quick.
+// that has it and in one that does not. It prints a page like results/real-bugs.md. That takes over two
+// hours on two cores, or half an hour with -quick.
 //
 //	go run ./tools/scorecard -real-bugs R1 R5
 //	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
