@@ -11,9 +11,17 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
+// "connects" reports whether r has connected to its proxy, or does so within a lease. An application
+// that works without waiting for its lock may connect only after its first work. That is a bug for the
+// probes to show, and not a mistake in the set-up.
+func (g *group) connects(r *replica.Replica) bool {
+	connected := func() bool { return !r.Unconnected() }
+	return connected() || g.Until(g.lease, connected)
+}
+
 // The method "lead" starts r as the first replica, and waits until it works and so is the leader. If
 // r does not get that far, the method stops the script with the likely reason. It also stops the
-// script if r works without having connected to its proxy. Network faults are injected by the proxy,
+// script if r works and does not connect to its proxy. Network faults are injected by the proxy,
 // so none of them could reach r.
 func (g *group) lead(r *replica.Replica) {
 	// After this many exits without work, the application is taken to be unable to start. A single
@@ -38,7 +46,7 @@ func (g *group) lead(r *replica.Replica) {
 	r.Start()
 	g.Until(limit, func() bool { return works() || r.Status().Exits >= exits })
 	switch {
-	case works() && r.Unconnected():
+	case works() && !g.connects(r):
 		g.Stop(g.Failure(r, replica.BypassedMessage))
 	case works():
 	case r.Status().Exits >= exits:

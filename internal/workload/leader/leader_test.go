@@ -43,6 +43,9 @@ func service(bug, address, lock string) {
 	var until atomic.Pointer[time.Time]
 	until.Store(new(time.Time))
 	go func() {
+		if bug == "ignores-lock" {
+			time.Sleep(apptest.Lease / 2) // so it works before it connects
+		}
 		for owner, op := strconv.Itoa(os.Getpid()), "SET"; ; time.Sleep(apptest.Lease / 10) {
 			sent := time.Now()
 			reply, err := apptest.Ask(address, op, lock, owner, "NX", "PX", strconv.FormatInt(apptest.Lease.Milliseconds(), 10))
