@@ -269,9 +269,15 @@ func TestConflict(t *testing.T) {
 		s3            = "PUT /b/k HTTP/1.1\r\nX-Amz-Content-Sha256: x\r\n"
 	)
 	query := func(sql string) turn { return up(pg('Q', sql+"\x00")) }
-	after := func(status, sql string) []turn {
-		return afterLogin(query("BEGIN"), down(pg('C', "BEGIN\x00"), pg('Z', status)), query(sql))
+	// after returns a transaction that has the given status when its last statement is sent.
+	after := func(status string, statements ...string) []turn {
+		turns := afterLogin(query("BEGIN"))
+		for _, sql := range statements {
+			turns = append(turns, down(pg('C', "OK\x00"), pg('Z', status)), query(sql))
+		}
+		return turns
 	}
+	committed := append(after("T", "DELETE FROM t", "COMMIT"), down(pg('C', "COMMIT\x00"), pg('Z', "I")))
 	for _, c := range []struct {
 		name  string
 		turns []turn // the last request gets the error
@@ -282,10 +288,15 @@ func TestConflict(t *testing.T) {
 		{"RESP", []turn{up(cmd("DEL", "k"))}, "error LOADING", "-LOADING ", ""},
 		{"PostgreSQL", afterLogin(query("DELETE FROM t")), serialization, pg('Z', "I"), ""},
 		{"PostgreSQL transaction", after("T", "DELETE FROM t"), serialization, pg('Z', "E"), "RAISE"},
-		{"PostgreSQL commit", after("T", "commit"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL commit", after("T", "DELETE FROM t", "commit"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL commit of a function", after("T", "SELECT finish(1)", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL commit of locked rows", after("T", "SELECT pg_advisory_lock(id) FROM t", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL commit of a lock and a write", after("T", "DELETE FROM t", "SELECT pg_advisory_lock(1)", "END"), serialization, pg('Z', "I"), "ROLLBACK"},
+		{"PostgreSQL commit of a lock", after("T", "SET LOCAL lock_timeout = 1", "select pg_try_advisory_lock_shared( $1)", "COMMIT"), "", "", ""},
+		{"PostgreSQL commit of nothing", append(committed, query("BEGIN"), down(pg('C', "BEGIN\x00"), pg('Z', "T")), query("COMMIT")), "", "", ""},
 		{"PostgreSQL begin", afterLogin(query("BEGIN")), "", "", ""},
 		{"PostgreSQL rollback", after("T", "ROLLBACK"), "", "", ""},
-		{"PostgreSQL failed transaction", after("E", "COMMIT"), "", "", ""},
+		{"PostgreSQL failed transaction", after("E", "DELETE FROM t", "COMMIT"), "", "", ""},
 		{"MySQL", upTo("mariadb-pymysql", "UPDATE", 1), deadlock, "#40001", "ROLLBACK"},
 		{"MySQL named lock", upTo("mysql-connector-j", "GET_LOCK(held", 1), "", "", ""},
 		{"DynamoDB", []turn{up(dynamoRequest("PutItem", "{}"))}, "error TransactionConflictException", " 400 ", ""},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +32,7 @@ const (
 type postgres struct {
 	started    bool              // the client has sent StartupMessage
 	status     byte              // of the transaction, as the server last reported it
+	usedTables bool              // the transaction may have read or written a table
 	statements map[string]string // the SQL of prepared statements, by name
 	portals    map[string]statement
 
@@ -217,8 +219,14 @@ func (d *postgres) request() Request {
 		}
 		return r
 	}
+	d.usedTables = d.usedTables || slices.ContainsFunc(d.executed, statement.mayUseTables)
 	return sqlRequest(d.executed)
 }
+
+// pgWithoutTables matches a statement that controls a transaction, changes a setting, or only calls a function for advisory locks.
+var pgWithoutTables = regexp.MustCompile(`(?i)^(BEGIN|START|COMMIT|END|SET)\b[^;]*$|^SELECT pg_\w*advisory_\w+ ?\([^()]*\)$`)
+
+func (s statement) mayUseTables() bool { return !pgWithoutTables.MatchString(plainSQL(s.sql)) }
 
 func (d *postgres) fromServer(c *Conn, b []byte) message {
 	if !d.started {
@@ -260,6 +268,9 @@ func (d *postgres) fromServer(c *Conn, b []byte) message {
 		followTransaction(c, d.status != pgIdle, reply)
 		m.id = c.answer(0, reply)
 		d.row, d.results = "", nil
+		if d.status == pgIdle && len(c.pending) == 0 {
+			d.usedTables = false
+		}
 	}
 	return m
 }
@@ -311,8 +322,11 @@ func pgFields(body reader) map[byte]string {
 	return fields
 }
 
+// conflicts includes a commit only after the use of a table, since a serialization failure comes from dependencies
+// between the reads and writes of transactions (PostgreSQL manual, "Serializable Isolation Level").
 func (d *postgres) conflicts(op string, _ any) bool {
-	return slices.Contains(dataVerbs, op) || d.status == pgInTransaction && (op == "COMMIT" || op == "END")
+	commits := d.status == pgInTransaction && (op == "COMMIT" || op == "END")
+	return slices.Contains(dataVerbs, op) || commits && d.usedTables
 }
 
 // reject fails a request as if its first message had. Within a transaction only a conflict does.
