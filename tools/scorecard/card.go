@@ -82,10 +82,10 @@ type finding struct {
 	Title      string   `json:"title"`
 	Limitation bool     `json:"limitation"`
 	Warning    bool     `json:"warning,omitempty"`
-	// Undecided reports that locksim could not confirm a violation, which a stall of the host may have caused.
-	Undecided bool     `json:"unconfirmed,omitempty"`
-	Probe     string   `json:"probe"`
-	Story     []string `json:"story,omitempty"`
+	// Unconfirmed reports that locksim could not confirm a violation, which a stall of the host may have caused.
+	Unconfirmed bool     `json:"unconfirmed,omitempty"`
+	Probe       string   `json:"probe"`
+	Story       []string `json:"story,omitempty"`
 }
 
 // A timing is the result of a benchmark.
@@ -221,9 +221,9 @@ func (r *row) Warnings() []finding {
 	return r.findings(func(f finding) bool { return f.Warning })
 }
 
-// Undecided returns the findings that locksim could not confirm. They do not count as violations.
-func (r *row) Undecided() []finding {
-	return r.findings(func(f finding) bool { return f.Undecided })
+// Unconfirmed returns the findings that locksim could not confirm. They do not count as violations.
+func (r *row) Unconfirmed() []finding {
+	return r.findings(func(f finding) bool { return f.Unconfirmed })
 }
 
 // Violations returns the violations that a bug caused.
@@ -270,9 +270,9 @@ func (r *row) InModel() []finding {
 	return r.findings(func(f finding) bool { return r.Model() && f.violates() })
 }
 
-// Unconfirmed returns the violations that belong to no confirmed bug. Each may have a listed cause or a new one, or be
+// WithoutScript returns the violations that belong to no confirmed bug. Each may have a listed cause or a new one, or be
 // false. The probes fold the failures of one cause into one finding, which belongs to a bug if any of them does.
-func (r *row) Unconfirmed() []finding {
+func (r *row) WithoutScript() []finding {
 	return r.findings(func(f finding) bool {
 		caused := func(b bug) bool { return slices.ContainsFunc(f.kinds(), b.shows) }
 		return !r.Model() && f.violates() && !slices.ContainsFunc(r.Confirmed(), caused)
@@ -291,4 +291,4 @@ func (f finding) kinds() (all []string) {
 	return all
 }
 
-func (f finding) violates() bool { return !f.Limitation && !f.Warning && !f.Undecided }
+func (f finding) violates() bool { return !f.Limitation && !f.Warning && !f.Unconfirmed }

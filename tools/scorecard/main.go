@@ -29,7 +29,7 @@
 //
 // The rows are defined in rows/*.yaml. A new one needs an adapter in adapters/libraries, and a bug with a
 // script and a report for each cause of a violation. A bug lists only the kinds of findings that its script
-// demonstrates. The pages show a finding that has none of those kinds as unconfirmed.
+// demonstrates. The pages mark a finding that has none of those kinds with "No script".
 //
 // With -real-bugs it probes the cases of cases.yaml instead: bugs that people reported, each in a version
 // that has it and in one that does not. It prints a page like results/real-bugs.md. That takes over two
@@ -38,7 +38,7 @@
 //	go run ./tools/scorecard -real-bugs R1 R5
 //	go run ./tools/scorecard -real-bugs -out results/real-bugs.md
 //
-// The exit status is 1 if a violation is not confirmed, or if a reported bug is not found in its broken
+// The exit status is 1 if a violation has no script, or if a reported bug is not found in its broken
 // version or is found in the fixed one. It is 3 if something could not be run.
 //
 // Begin reading at runRows. measure.go has the steps, and pages.go writes the results.
@@ -108,7 +108,7 @@ func (w *workspace) runRows(ctx context.Context, ids, stepNames []string) error 
 	for _, l := range selected {
 		r := card.row(l.ID)
 		fmt.Printf("%s: %s\n", l.ID, r.Verdict())
-		for _, f := range r.Unconfirmed() {
+		for _, f := range r.WithoutScript() {
 			problems = append(problems, fmt.Errorf("%s: %w: no script confirms %s", l.ID, errUnexpected, f.ID))
 		}
 	}

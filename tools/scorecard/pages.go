@@ -145,7 +145,7 @@ func (*card) Method() []string {
 			"The headline counts each library once, and only for a bug that the probes found. " +
 			"A bug that the probes missed was found in the library's source or issues, or by an earlier run; the libraries were not searched equally for those.",
 		"Documented behavior is not counted, although the probes report it: the authors warn of it, or it takes a caller that goes on after the lock was reported lost. " +
-			"Nor is a defect of a dependency. An unconfirmed finding has no script; it may have a listed cause or a new one, or be false. " +
+			"Nor is a defect of a dependency. A finding marked \"No script\" is not counted either; it may have a listed cause or a new one, or be false. " +
 			"The probes group failures that seem to have one cause, so a group that belongs to a listed bug can hide another.",
 		"A warning means that a brief fault cost a lease or blocked the lock, and nobody was misled. " +
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
@@ -226,7 +226,7 @@ func (r *row) Outcomes() (all []outcome) {
 			all = append(all, outcome{"Not reproduced", b.Title})
 		}
 	}
-	all = append(all, firstOf("Unconfirmed", r.Unconfirmed())...)
+	all = append(all, firstOf("No script", r.WithoutScript())...)
 	all = append(all, firstOf("In the model", r.InModel())...)
 	if r.overlaps() > 0 {
 		all = append(all, outcome{"In a benchmark", "two holders"})

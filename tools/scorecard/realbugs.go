@@ -222,8 +222,8 @@ func (p *probeResult) foundBy(kind string) string {
 	}
 	f := p.Findings[i]
 	switch {
-	case f.Undecided:
-		return "`" + f.Probe + "` (undecided)"
+	case f.Unconfirmed:
+		return "`" + f.Probe + "` (unconfirmed)"
 	case f.Warning:
 		return "`" + f.Probe + "` (warning)"
 	case f.Limitation:

@@ -32,10 +32,10 @@ func TestPagesMatchResults(t *testing.T) {
 		if r.Probe == nil || len(r.Shown()) < len(r.Bugs) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
 		}
-		for _, u := range r.Unconfirmed() {
-			if !strings.Contains(string(files["results/scorecard.md"]), "**Unconfirmed:** "+u.Title) ||
-				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "Unconfirmed:</b> "+u.Title) {
-				t.Errorf("%s: a page does not show %s as unconfirmed", r.ID, u.ID)
+		for _, u := range r.WithoutScript() {
+			if !strings.Contains(string(files["results/scorecard.md"]), "**No script:** "+u.Title) ||
+				!strings.Contains(html.UnescapeString(string(files["results/scorecard.html"])), "No script:</b> "+u.Title) {
+				t.Errorf("%s: a page does not show that %s has no script", r.ID, u.ID)
 			}
 		}
 	}
@@ -95,17 +95,17 @@ func TestVerdict(t *testing.T) {
 	both := bugOf(reported, "a", "b")
 	seen := map[string]string{"s": "two holders"}
 	for want, r := range map[string]row{
-		"Not run: the probes have no result":             {},
-		"no violation":                                   {Probe: ok},
-		"Not reproduced: X":                              {Probe: ok, Bugs: both},
-		"Missed by the probes: X":                        {Probe: ok, Bugs: both, Reproduced: seen},
-		"Unknown: stalls":                                {Probe: &probeResult{Verdict: "unknown", Message: "stalls"}},
-		"In a benchmark: two holders":                    {Probe: ok, Failover: &timing{Overlaps: 1}},
-		"In the model: A (and 1 more)":                   {Probe: violation, Backend: simulator},
-		"Not reproduced: X; Unconfirmed: A (and 1 more)": {Probe: violation, Bugs: both},
-		"Bug: X":                 {Probe: violation, Bugs: both, Reproduced: seen},
-		"Bug: X; Unconfirmed: B": {Probe: violation, Bugs: bugOf(reported, "a"), Reproduced: seen},
-		"Documented: X":          {Probe: violation, Bugs: bugOf(documented, "a", "b"), Reproduced: seen},
+		"Not run: the probes have no result":           {},
+		"no violation":                                 {Probe: ok},
+		"Not reproduced: X":                            {Probe: ok, Bugs: both},
+		"Missed by the probes: X":                      {Probe: ok, Bugs: both, Reproduced: seen},
+		"Unknown: stalls":                              {Probe: &probeResult{Verdict: "unknown", Message: "stalls"}},
+		"In a benchmark: two holders":                  {Probe: ok, Failover: &timing{Overlaps: 1}},
+		"In the model: A (and 1 more)":                 {Probe: violation, Backend: simulator},
+		"Not reproduced: X; No script: A (and 1 more)": {Probe: violation, Bugs: both},
+		"Bug: X":               {Probe: violation, Bugs: both, Reproduced: seen},
+		"Bug: X; No script: B": {Probe: violation, Bugs: bugOf(reported, "a"), Reproduced: seen},
+		"Documented: X":        {Probe: violation, Bugs: bugOf(documented, "a", "b"), Reproduced: seen},
 	} {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "no violation") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
@@ -130,7 +130,7 @@ func TestWhichFindingsAreConfirmed(t *testing.T) {
 			Probe: &probeResult{Findings: []finding{c.found}},
 			Bugs:  []bug{{Findings: []string{c.listed}, Script: "s", Status: reported}}, Reproduced: map[string]string{"s": "stuck"},
 		}
-		if (len(r.Found()) == 1) != c.want || (len(r.Unconfirmed()) == 0) != c.want {
+		if (len(r.Found()) == 1) != c.want || (len(r.WithoutScript()) == 0) != c.want {
 			t.Errorf("%s and %v: got %q", c.listed, c.found.kinds(), r.Verdict())
 		}
 	}
@@ -201,15 +201,15 @@ func TestParseProbeNeedsCompleteRun(t *testing.T) {
 }
 
 // What locksim itself could not confirm is neither held against a lock, nor counted as a bug that was found.
-func TestUndecidedFindingIsNoViolation(t *testing.T) {
+func TestUnconfirmedFindingIsNoViolation(t *testing.T) {
 	p, err := parseProbe([]byte(`{"verdict": "unknown", "message": "a finding did not recur", "exit_code": 2, "planned": 1,
 		"probes": [{"status": "violation"}], "findings": [{"id": "a", "title": "A", "grade": "violation", "unconfirmed": true}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := row{Probe: p}
-	if got, want := r.Verdict(), "Unknown: a finding did not recur"; got != want || len(r.Undecided()) != 1 {
-		t.Errorf("got %q and %d undecided findings, want %q and 1", got, len(r.Undecided()), want)
+	if got, want := r.Verdict(), "Unknown: a finding did not recur"; got != want || len(r.Unconfirmed()) != 1 {
+		t.Errorf("got %q and %d unconfirmed findings, want %q and 1", got, len(r.Unconfirmed()), want)
 	}
 	r.Bugs, r.Reproduced = []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, map[string]string{"s": "stuck"}
 	if len(r.Found()) > 0 {
