@@ -52,8 +52,8 @@ type Result struct {
 	// Which requests are kept depends on the kind of run:
 	//   - A probe of a library keeps all requests, in the order of sending.
 	//   - A probe of an application keeps only the lock's requests and those that a fault hit.
-	//   - A random run that has a violation keeps the last requests before that violation, in the
-	//     order of their arrival at the store.
+	//   - A random run that has a violation keeps the last requests before and during that
+	//     violation, in the order of their arrival at the store.
 	Requests []wire.Request
 	// Outcome is nil unless the run is a probe.
 	Outcome *Outcome

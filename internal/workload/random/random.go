@@ -236,29 +236,46 @@ func (p *player) explain(r *executor.Result) {
 	r.Requests = requestsLeadingTo(r, p.World().Mask)
 }
 
-// maxLeadingRequests is the greatest number of requests that the result of a random run keeps. A
-// library that polls in a tight loop sends far more requests than the report of a violation can
-// use.
+// maxLeadingRequests is the greatest number of requests that the result of a random run keeps from
+// before a violation, and again from during it. A library that polls in a tight loop sends far more
+// requests than the report of a violation can use.
 const maxLeadingRequests = 5000
 
-// requestsLeadingTo returns the last requests that were sent up to the time of r's violation, or
-// nil if r has no violation. It leaves out requests that only maintain a connection, and masks
-// credentials with the given function. It overwrites the elements of r.Requests.
+// requestsLeadingTo returns the last requests that were sent up to the start of r's violation, and the
+// last that were sent while it lasted. It returns nil if r has no violation. It leaves out requests
+// that only maintain a connection, and masks credentials with the given function.
 func requestsLeadingTo(r *executor.Result, redact func(string) string) []wire.Request {
 	p := r.Violated()
 	if p == nil {
 		return nil
 	}
-	all := slices.DeleteFunc(r.Requests, func(q wire.Request) bool { return q.Background || int64(q.Sent) > p.At })
-	// Sort by the time of arrival, so that a delayed request counts as recent however long ago it
-	// was sent. A request that never arrived is sorted by when it was sent.
-	slices.SortStableFunc(all, func(a, b wire.Request) int {
-		return cmp.Compare(max(a.Sent, a.Delivered), max(b.Sent, b.Delivered))
-	})
-	last := slices.Clone(all[max(0, len(all)-maxLeadingRequests):])
+	var before, during []wire.Request
+	for _, q := range r.Requests {
+		switch sent := int64(q.Sent); {
+		case q.Background:
+		case sent <= p.At:
+			before = append(before, q)
+		case sent <= p.At+p.Size:
+			during = append(during, q)
+		}
+	}
+	last := slices.Concat(lastToArrive(before), lastToArrive(during))
+	slices.SortStableFunc(last, byArrival)
 	for i := range last {
 		last[i].Text = redact(last[i].Text)
 		last[i].Reply = redact(last[i].Reply)
 	}
 	return last
+}
+
+// lastToArrive sorts requests by their arrival, and returns at most maxLeadingRequests from the end.
+func lastToArrive(requests []wire.Request) []wire.Request {
+	slices.SortStableFunc(requests, byArrival)
+	return requests[max(0, len(requests)-maxLeadingRequests):]
+}
+
+// byArrival compares the times at which requests arrived, so that a delayed request counts as recent
+// however long ago it was sent. For a request that never arrived, it uses the time of sending.
+func byArrival(a, b wire.Request) int {
+	return cmp.Compare(max(a.Sent, a.Delivered), max(b.Sent, b.Delivered))
 }
