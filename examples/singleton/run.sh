@@ -10,10 +10,20 @@ cache=${XDG_CACHE_HOME:-$HOME/.cache}/lockproof
 name=${1:?name an application: etcdctl, consul, lockrun, redbeat, election, kube-scheduler, kube-controller-manager, controller or yoyo}
 shift
 
-# from_conda BACKEND DIR: adds the programs that come with a server to PATH.
+# from_conda BACKEND PACKAGE VERSION: adds the programs that come with a server to PATH.
 from_conda() {
 	locksim doctor --install "$1" >/dev/null
-	PATH=$cache/$2/bin:$PATH
+	prefix=$cache/$1-$3
+	# doctor installs nothing if the server is in PATH, where it may be another version.
+	if [ ! -d "$prefix" ]; then
+		if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
+			echo "installing $2 $3 needs micromamba, mamba or conda" >&2
+			exit 3
+		fi
+		"$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$2=$3" >&2 ||
+			{ rm -rf "$prefix" && exit 3; }
+	fi
+	PATH=$prefix/bin:$PATH
 }
 
 from_pypi() {
@@ -24,11 +34,11 @@ from_pypi() {
 
 case $name in
 etcdctl)
-	from_conda etcd etcd-3.4.16
+	from_conda etcd etcd 3.4.16
 	exec locksim probe "$@" --backend etcd --work '^tick' -- etcdctl lock --ttl 3 '{lock}' "$here/job.sh"
 	;;
 consul)
-	from_conda consul consul-1.7.3
+	from_conda consul consul 1.7.3
 	exec locksim probe "$@" --backend consul --work '^tick' -- consul lock '{lock}' "$here/job.sh"
 	;;
 lockrun)
@@ -44,17 +54,17 @@ election)
 	exec locksim probe "$@" --backend redis --ttl 3s --work '^tick' -- "$cache/election"
 	;;
 kube-scheduler)
-	from_conda kubernetes kubernetes-1.34.3
+	from_conda kubernetes kubernetes-server 1.34.3
 	exec locksim probe "$@" --backend kubernetes --setup "'$here/create.py' node" --load "'$here/create.py' pods" -- \
 		kube-scheduler --kubeconfig '{kubeconfig}' --secure-port 0
 	;;
 kube-controller-manager)
-	from_conda kubernetes kubernetes-1.34.3
+	from_conda kubernetes kubernetes-server 1.34.3
 	exec locksim probe "$@" --backend kubernetes --load "'$here/create.py' replicasets" -- \
 		kube-controller-manager --kubeconfig '{kubeconfig}' --secure-port 0 --controllers replicaset
 	;;
 controller)
-	from_conda kubernetes kubernetes-1.34.3
+	from_conda kubernetes kubernetes-server 1.34.3
 	from_pypi
 	exec locksim probe "$@" --backend kubernetes -- python3 "$here/controller.py"
 	;;
