@@ -11,12 +11,13 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// "connects" reports whether r has connected to its proxy, or does so within a lease. An application
-// that works without waiting for its lock may connect only after its first work. That is a bug for the
-// probes to show, and not a mistake in the set-up.
+// "connects" reports whether r has connected to its proxy, or is a service and does so within g.lease.
+// A service that works without waiting for its lock may connect only after its first work. That is a
+// bug for the probes to show, and not a mistake in the set-up. A job gets no such time, because its
+// work could be over before the fault, and the probe would then pass without having tested anything.
 func (g *group) connects(r *replica.Replica) bool {
 	connected := func() bool { return !r.Unconnected() }
-	return connected() || g.Until(g.lease, connected)
+	return connected() || !g.probe.Profile.Work.Job && g.Until(g.lease, connected)
 }
 
 // The method "lead" starts r as the first replica, and waits until it works and so is the leader. If

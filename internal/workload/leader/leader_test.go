@@ -40,11 +40,19 @@ func service(bug, address, lock string) {
 	if program := electors[bug]; program != nil {
 		program(address, lock)
 	}
+	if bug == "only-reports" { // a job that uses its server only when its work is done
+		for range 8 {
+			fmt.Println("tick")
+			time.Sleep(50 * time.Millisecond)
+		}
+		_, _ = apptest.Ask(address, "SET", lock, "done", "NX", "PX", "1") // nothing depends on the reply
+		os.Exit(0)
+	}
 	var until atomic.Pointer[time.Time]
 	until.Store(new(time.Time))
 	go func() {
 		if bug == "ignores-lock" {
-			time.Sleep(apptest.Lease / 2) // so it works before it connects
+			time.Sleep(apptest.Lease / 5) // so it works before it connects
 		}
 		for owner, op := strconv.Itoa(os.Getpid()), "SET"; ; time.Sleep(apptest.Lease / 10) {
 			sent := time.Now()
@@ -153,6 +161,16 @@ func TestJobs(t *testing.T) {
 			t.Errorf("got %s %s, and %+v", got, why, s.Profile.Work)
 		}
 	})
+}
+
+// No fault of the network reaches a job that has its lock from elsewhere, and connects only after its work.
+func TestJobThatConnectsLastIsRefused(t *testing.T) {
+	t.Parallel()
+	command := []string{"flock", "{shared}/lock", os.Args[0], serviceFlag, "only-reports", "{address}", "{lock}"}
+	_, err := apptest.Run(t, backend.TCPPrefix+apptest.StartStore(t), subjects.Application{Command: command, Work: "^tick"}, "leader/0/partition")
+	if !errors.Is(err, executor.ErrSetup) || !strings.Contains(err.Error(), "gets its lock without") {
+		t.Errorf("got %v", err)
+	}
 }
 
 // The process that is killed may be the one that locks, the one that works, or only a launcher.
