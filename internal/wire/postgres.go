@@ -223,10 +223,19 @@ func (d *postgres) request() Request {
 	return sqlRequest(d.executed)
 }
 
-// pgWithoutTables matches a statement that controls a transaction, changes a setting, or only calls a function for advisory locks.
-var pgWithoutTables = regexp.MustCompile(`(?i)^(BEGIN|START|COMMIT|END|SET)\b[^;]*$|^SELECT pg_\w*advisory_\w+ ?\([^()]*\)$`)
+var (
+	// pgTablelessCall matches the start of a call of a function for advisory locks, their keys or their timeout.
+	pgTablelessCall = regexp.MustCompile(`(?i)\b(pg_\w*advisory_\w+|hashtext\w*|set_config) ?\(`)
+	// pgTableless matches a statement that controls a transaction, changes a setting, or selects without a call.
+	pgTableless = regexp.MustCompile(`(?i)^((BEGIN|START|COMMIT|END|SET)\b[^;]*|SELECT [^;(]*)$`)
+	fromClause  = regexp.MustCompile(`(?i)\bFROM\b`)
+)
 
-func (s statement) mayUseTables() bool { return !pgWithoutTables.MatchString(plainSQL(s.sql)) }
+// mayUseTables reports false only if s certainly reads and writes no table.
+func (s statement) mayUseTables() bool {
+	rest := pgTablelessCall.ReplaceAllString(plainSQL(s.sql), "")
+	return !pgTableless.MatchString(rest) || fromClause.MatchString(rest)
+}
 
 func (d *postgres) fromServer(c *Conn, b []byte) message {
 	if !d.started {
