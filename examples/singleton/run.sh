@@ -20,8 +20,9 @@ from_conda() {
 			echo "installing $2 $3 needs micromamba, mamba or conda" >&2
 			exit 3
 		fi
-		"$conda" create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge "$2=$3" >&2 ||
-			{ rm -rf "$prefix" && exit 3; }
+		rm -rf "$prefix.part" # of an installation that was interrupted
+		"$conda" create --yes --quiet --prefix "$prefix.part" --override-channels --channel conda-forge "$2=$3" >&2 || exit 3
+		mv "$prefix.part" "$prefix"
 	fi
 	PATH=$prefix/bin:$PATH
 }
