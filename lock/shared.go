@@ -229,17 +229,18 @@ func (s *session) dropReaders(ctx context.Context, r *record) (live *view, err e
 // evictExpired lets a waiter evict the readers whose keys it has seen expire. The writers that get the
 // record may all give up before they have watched a dead reader for a ttl.
 //
-// It does not write the keys of readers that have left. Only a writer needs that, to drop them from the
-// list, and a waiter's write would make the writer's conflict.
+// It writes each key at most once, and only at the version that has expired. A writer must write the key
+// again to drop the reader from the list, and then deletes it. Any further write of a waiter could make
+// the writer's conflict.
 func (s *session) evictExpired(ctx context.Context, keys []*view) error {
-	var expired record
-	for _, key := range keys {
-		if s.isOpen(key) {
-			expired.Readers = append(expired.Readers, key.Holder.ID)
-		}
-	}
-	_, err := s.dropReaders(ctx, &expired)
-	return err
+	expired := slices.DeleteFunc(slices.Clone(keys), func(v *view) bool { return !s.isOpen(v) })
+	return parallel(s.rt, len(expired), func(i int) error {
+		v := expired[i]
+		key := s.readerKey(v.Holder.ID)
+		_, err := s.write(ctx, key, v, v.withoutHolder())
+		_, err = s.afterConflict(key, err)
+		return err
+	})
 }
 
 // holders returns the keys of those that hold the lock in v, and their token. A writer that has not

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -502,28 +503,44 @@ func TestReaderWhoseKeyCannotBeReadStaysListed(t *testing.T) {
 }
 
 // Writers that give up soon take turns in the record, and none of them lives to see the reader expire.
-// The waiter leaves alone the key of a reader that has left, or its write could make theirs conflict.
+// The waiter writes only once, to the key that has expired, or its writes could make theirs conflict.
 func TestWaiterEvictsDeadReaderWithoutTheRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p, mem := newTestClients(t, "dead waiter")
-		mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
-		id := inspect(t, p[0].Client).Holders[0].ID
-		const record = `{"v":3,"beat":%[1]d,"token":%[1]d,"holder":{"id":"w%[1]d","ttl_ms":9000},"readers":[%[2]q,"left"],"read_token":1}`
-		p[1].store.set(func(c call) effect {
-			if c.key == readerKey("left") && c.op != "get" {
-				t.Errorf("the waiter sent %s for a reader that has left", c.op)
+	for name, writerIsFirst := range map[string]bool{"alone": false, "after a writer": true} {
+		run(t, name, func(t *testing.T) {
+			p, mem := newTestClients(t, "dead waiter")
+			mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
+			id := inspect(t, p[0].Client).Holders[0].ID
+			key := readerKey(id)
+			var writes []string
+			p[1].store.set(func(c call) effect {
+				if c.op != "cas" && c.op != "delete" {
+					return pass
+				}
+				writes = append(writes, c.op+" "+c.key)
+				if r, err := mem.Get(t.Context(), key); err == nil && writerIsFirst {
+					_ = mem.Delete(t.Context(), key, r.Revision) // wantKeys would notice a failure
+				}
+				return pass
+			})
+			const record = `{"v":3,"beat":%[1]d,"token":%[1]d,"holder":{"id":"w%[1]d","ttl_ms":9000},"readers":[%[2]q,"left"],"read_token":1}`
+			for token := 2; fakeNow() < 2*ttl; token++ {
+				put(t, mem, "k", fmt.Sprintf(record, token, id))
+				if token == 2 {
+					startAcquire(t.Context(), p[1].Client, "k")
+				}
+				time.Sleep(time.Second)
 			}
-			return pass
+			p[1].store.set(nil)
+			if !slices.Equal(writes, []string{"cas " + key}) {
+				t.Errorf("the waiter sent %q, want one write of %s", writes, key)
+			}
+			if writerIsFirst {
+				wantKeys(t, mem, "k")
+			} else if got := stored(mem, key); got == "" || strings.Contains(got, "holder") {
+				t.Errorf("the reader's key is %q, want a record without a holder", got)
+			}
 		})
-		for token := 2; fakeNow() < 2*ttl; token++ {
-			put(t, mem, "k", fmt.Sprintf(record, token, id))
-			if token == 2 {
-				startAcquire(t.Context(), p[1].Client, "k")
-			}
-			time.Sleep(time.Second)
-		}
-		wantKeys(t, mem, "k")
-	})
+	}
 }
 
 // A key that the record does not list keeps nobody out, so the error need not wait for its deletion.
