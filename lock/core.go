@@ -145,10 +145,23 @@ func (h *hold) latest() (last *view, expires time.Duration) {
 	return h.last, h.expires
 }
 
+// awaitEnd returns when the lease has ended, or ctx is done.
+func (h *hold) awaitEnd(ctx context.Context) {
+	for left := h.remaining(); left > 0 && h.t.rt.Sleep(ctx, left) == nil; {
+		left = h.remaining()
+	}
+}
+
 // renew extends the lease, and stores the changes that edit makes. It tries until the lease ends.
 func (h *hold) renew(ctx context.Context, edit func(*record)) error {
-	ctx, stop := withTimeout(ctx, h.t.rt, h.remaining(), nil)
-	defer stop()
+	// A timeout would not do, because another renewal may move the end in the meantime.
+	ctx, cancel := context.WithCancel(ctx)
+	join := h.t.rt.Go(func() {
+		h.awaitEnd(ctx)
+		cancel()
+	})
+	defer join()
+	defer cancel()
 	last, _ := h.latest()
 	written, err := h.t.update(ctx, h.key, last, func(v *view) (*record, error) {
 		// A conflict alone does not mean that the lease is lost. The other write may have been

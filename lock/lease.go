@@ -108,9 +108,7 @@ func (l *Lease) ValidUntil() time.Duration {
 // awaitEnd waits until the lease ends, and tells its holder. It is a task of its own, because a
 // renewal or its hooks may block.
 func (l *Lease) awaitEnd() {
-	for left := l.Remaining(); left > 0 && l.s.rt.Sleep(l.h.ctx, left) == nil; {
-		left = l.Remaining()
-	}
+	l.h.awaitEnd(l.h.ctx)
 	_ = l.noteEnd()
 }
 

@@ -336,6 +336,26 @@ func TestRenewConcurrently(t *testing.T) {
 	})
 }
 
+// The second of two renewals conflicts with the first, and is still in progress at the time when the
+// lease would have ended without the first. To cancel its write then would make the next one conflict too.
+func TestRenewOutlastsExpiryThatAnotherHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		a.store.always(slow)
+		var both sync.WaitGroup
+		for _, left := range []time.Duration{1500 * ms, 1400 * ms} {
+			both.Go(func() {
+				time.Sleep(validFor - left)
+				if err := l.Renew(t.Context()); err != nil {
+					t.Errorf("Renew with %s left: %v", left, err)
+				}
+			})
+		}
+		both.Wait()
+	})
+}
+
 func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, readFault := range []effect{unavailable, refuse} {
 		synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,8 @@ var reverts = []struct {
 		"core.go", edits{`// An earlier write was applied, but not acknowledged.`: `if UNDONE { return nil, errWait } $0`}},
 	{"earlier-beat-confirms", "TestRenewIsConfirmedOnlyByOwnWrite",
 		"core.go", edits{`// A conflict alone does not`: `if UNDONE && v != last && v.names(h.holder.ID) { v.sentAt = h.t.rt.Now(); return nil, errUnchanged } $0`}},
+	{"renewal-ends-at-old-expiry", "TestRenewOutlastsExpiryThatAnotherHasMoved",
+		"core.go", edits{`h.awaitEnd(ctx)`: `if UNDONE { _ = h.t.rt.Sleep(ctx, h.remaining()) } else { $0 }`}},
 	{"refused-data-dropped", "TestDataSurvivesRefusedHeartbeat",
 		"data.go", edits{`return indefinite(write(noEdit))`: `if UNDONE { l.edited = false }; $0`}},
 	{"renew-omits-data", "TestDataIsStoredBySuccessfulRenew",
