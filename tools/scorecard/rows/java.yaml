@@ -10,7 +10,7 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue]
+      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue, reentry/canceled/stuck]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as
@@ -40,7 +40,7 @@
   docs: https://github.com/redisson/redisson/blob/master/docs/data-and-services/locks-and-synchronizers.md#readwritelock
   bugs:
     - title: An interrupted acquire leaves a lock that is renewed for ever
-      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue]
+      findings: [acquire/canceled/stuck, acquire/canceled/requests-continue, reentry/canceled/stuck, downgrade/canceled/stuck]
       cause: >-
         If the thread is interrupted while its request is in flight, the call throws, but nothing undoes the acquire.
         When the reply arrives, `RedissonLock.tryAcquireAsync` starts the watchdog, which keeps the lock for as long as

@@ -17,21 +17,35 @@ public class InterruptedLock {
     return Redisson.create(config);
   }
 
-  /** A thread locks and unlocks on a slow server. Returns how that ended, and whether the rival then gets its lock. */
-  static String run(RLock lock, RLock rival, boolean interrupt) throws Exception {
-    lock.lock(); // loads the scripts
-    lock.unlock();
+  static void slowDownServer() throws Exception {
     try (var admin = new Socket(SERVER.split(":")[0], Integer.parseInt(SERVER.split(":")[1]))) {
       admin.getOutputStream().write("CLIENT PAUSE 1000\r\n".getBytes());
       admin.getInputStream().read();
     }
+  }
+
+  /**
+   * A thread locks and unlocks on a slow server, and holds "outer" meanwhile unless that is null. Returns how that
+   * ended, and whether the rival then gets its lock.
+   */
+  static String run(RLock outer, RLock lock, RLock rival, boolean interrupt) throws Exception {
+    lock.lock(); // loads the scripts
+    lock.unlock();
     var outcome = new String[] {"returned"};
     var thread = new Thread(() -> {
+      if (outer != null) {
+        outer.lock();
+      }
       try {
+        slowDownServer();
         lock.lockInterruptibly();
         lock.unlock();
       } catch (Exception e) {
         outcome[0] = "threw";
+      }
+      Thread.interrupted(); // or the unlock would throw too
+      if (outer != null) {
+        outer.unlock();
       }
     });
     thread.start();
@@ -46,9 +60,13 @@ public class InterruptedLock {
 
   static List<String> eachKind(RedissonClient a, RedissonClient b, boolean interrupt) throws Exception {
     var name = "interrupted-" + System.nanoTime();
-    return List.of(run(a.getLock(name), b.getLock(name), interrupt),
-        run(a.getReadWriteLock(name + "w").writeLock(), b.getReadWriteLock(name + "w").writeLock(), interrupt),
-        run(a.getReadWriteLock(name + "r").readLock(), b.getReadWriteLock(name + "r").writeLock(), interrupt));
+    var reentered = a.getLock(name + "e");
+    var downgraded = a.getReadWriteLock(name + "d");
+    return List.of(run(null, a.getLock(name), b.getLock(name), interrupt),
+        run(null, a.getReadWriteLock(name + "w").writeLock(), b.getReadWriteLock(name + "w").writeLock(), interrupt),
+        run(null, a.getReadWriteLock(name + "r").readLock(), b.getReadWriteLock(name + "r").writeLock(), interrupt),
+        run(reentered, reentered, b.getLock(name + "e"), interrupt),
+        run(downgraded.writeLock(), downgraded.readLock(), b.getReadWriteLock(name + "d").writeLock(), interrupt));
   }
 
   public static void main(String[] args) throws Exception {
@@ -57,7 +75,7 @@ public class InterruptedLock {
     if (control.stream().allMatch("returned and free"::equals) && provoked.stream().allMatch("threw and stuck"::equals)) {
       System.out.println("control: without the interrupt, the thread locked and unlocked, and another client got the lock");
       System.out.println("reproduced: lockInterruptibly threw and its thread ended, but another client could not get the lock in 8 s,"
-          + " with a watchdog timeout of 2 s; likewise with a write lock and a read lock");
+          + " with a watchdog timeout of 2 s; likewise with a write lock, a read lock, a reentry and a downgrade");
     } else {
       System.out.println("not reproduced: without the interrupt: " + control + "; with it: " + provoked);
     }
