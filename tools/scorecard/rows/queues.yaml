@@ -45,7 +45,7 @@
     is 3 s.
   bugs:
     - title: After a failed acknowledgment, a worker takes no more tasks
-      findings: [task/interrupted/takes-no-tasks]
+      findings: [task/interrupted/takes-no-tasks, task/late/takes-no-tasks]
       cause: >-
         If an acknowledgment fails, the task's prefetch slot is never freed. A worker with one slot stays alive, but
         fetches nothing.
