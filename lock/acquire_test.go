@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,6 +49,25 @@ func TestFreeLockCosts(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A client that has used many locks must forget some, but not those that it has just released.
+func TestRecentLockIsReacquiredWithoutRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ago = 10
+		a := newTestClient(t, memory.New(), "a")
+		for i := range 3 * lock.MaxPastGrants {
+			mustRelease(t, mustAcquire(t, a.Client, fmt.Sprint(i)))
+			if i < ago {
+				continue
+			}
+			a.store.takeCalls()
+			mustRelease(t, mustAcquire(t, a.Client, fmt.Sprint(i-ago)))
+			if calls := a.store.takeCalls(); slices.Contains(calls, "get") {
+				t.Fatalf("after %d locks, the requests are %v", i, calls)
+			}
+		}
+	})
 }
 
 func TestAcquireReturnsCancelCause(t *testing.T) {

@@ -37,13 +37,13 @@ func (a *call) compete(ctx context.Context, enter entrance) error {
 	}
 }
 
-// maxPastGrants bounds the number of locks of which a client remembers the last grant.
+// maxPastGrants is the number of locks of which a client is certain to remember the last grant.
 const maxPastGrants = 1024
 
 // pastGrants remembers a client's last exclusive grant of each lock. Safety does not depend on it.
 type pastGrants struct {
 	mu     sync.Mutex
-	byName map[string]pastGrant
+	byName cache[pastGrant]
 }
 
 type pastGrant struct {
@@ -57,9 +57,9 @@ type pastGrant struct {
 func (p *pastGrants) take(name string) pastGrant {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g := p.byName[name]
+	g := p.byName.get(name)
 	if g.left != nil {
-		p.byName[name] = pastGrant{token: g.token}
+		p.byName.set(name, pastGrant{token: g.token}, maxPastGrants)
 	}
 	return g
 }
@@ -67,8 +67,5 @@ func (p *pastGrants) take(name string) pastGrant {
 func (p *pastGrants) set(name string, g pastGrant) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.byName == nil || len(p.byName) >= maxPastGrants {
-		p.byName = map[string]pastGrant{}
-	}
-	p.byName[name] = g
+	p.byName.set(name, g, maxPastGrants)
 }

@@ -115,7 +115,7 @@ func TestSightingsAreBoundedButKeepRecentKeys(t *testing.T) {
 			t.Fatalf("after %d other keys, it has forgotten the first sighting", i)
 		}
 	}
-	if n := len(s.recent) + len(s.older); n > 2*maxSightings {
+	if n := len(s.byKey.recent) + len(s.byKey.older); n > 2*maxSightings {
 		t.Errorf("it remembers %d keys", n)
 	}
 	if got := s.earliest("k", "2", 20); got != 20 {

@@ -189,8 +189,8 @@ const maxSightings = 1 << 16
 // sightings remembers when the last revision that a client has seen of each key opens, so that the
 // ttl of rule 3 can span several calls. To forget a key is safe, and only delays a takeover.
 type sightings struct {
-	mu            sync.Mutex
-	recent, older map[string]sighting // when recent is full, it replaces older
+	mu    sync.Mutex
+	byKey cache[sighting]
 }
 
 type sighting struct {
@@ -202,17 +202,31 @@ type sighting struct {
 func (s *sightings) earliest(key string, revision Revision, openAt time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before, ok := s.recent[key]
-	if !ok {
-		before = s.older[key]
-	}
-	if before.revision == revision {
+	if before := s.byKey.get(key); before.revision == revision {
 		openAt = min(openAt, before.openAt)
 	}
-	if s.recent == nil || len(s.recent) >= maxSightings {
-		s.older = s.recent
-		s.recent = map[string]sighting{}
-	}
-	s.recent[key] = sighting{revision, openAt}
+	s.byKey.set(key, sighting{revision, openAt}, maxSightings)
 	return openAt
+}
+
+// A cache is a map that forgets the keys that have not been set for longest.
+type cache[V any] struct {
+	recent, older map[string]V // when recent is full, it replaces older
+}
+
+// get returns the zero value for a key that was never set, or has been forgotten.
+func (c *cache[V]) get(key string) V {
+	if v, ok := c.recent[key]; ok {
+		return v
+	}
+	return c.older[key]
+}
+
+// set keeps at least the last n keys, and at most twice as many.
+func (c *cache[V]) set(key string, v V, n int) {
+	if c.recent == nil || len(c.recent) >= n {
+		c.older = c.recent
+		c.recent = map[string]V{}
+	}
+	c.recent[key] = v
 }

@@ -232,7 +232,7 @@ func TestTakeoverByTryOverManyNames(t *testing.T) {
 		if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Fatal(err)
 		}
-		for i := range lock.MaxPastGrants + 100 {
+		for i := range 2*lock.MaxPastGrants + 100 {
 			mustRelease(t, mustAcquire(t, c, fmt.Sprint(i)))
 		}
 		time.Sleep(takeoverAfter)

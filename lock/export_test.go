@@ -31,7 +31,7 @@ func (c *Client) Usage() Usage {
 	return Usage{c.calls.n, c.tasks.n, c.callbacks.n, len(c.onClose.stops) + len(c.onGiveUp.stops)}
 }
 
-// MaxPastGrants is the number of locks of which a client remembers the last grant.
+// MaxPastGrants is the number of locks of which a client is certain to remember the last grant.
 const MaxPastGrants = maxPastGrants
 
 // getsFree retries for a while, because the goroutine that holds mu may have been

@@ -60,7 +60,7 @@ var reverts = []struct {
 	{"lost-data-not-reported", "TestDataLostToForceReleaseIsReported",
 		"core.go", edits{`case v.Evicted == h.holder.ID`: `$0 && !UNDONE`}},
 	{"held-lock-forgotten", "TestTakeoverByTryOverManyNames",
-		"core_table.go", edits{`len(s.recent) >= maxSightings`: `$0 || UNDONE && len(s.recent) >= 256`}},
+		"core_table.go", edits{`len(c.recent) >= n`: `$0 || UNDONE && len(c.recent) >= 256`}},
 	{"wall-clock-ignored", "TestWallClockTakeover",
 		"core_table.go", edits{`v.Holder.ExpiresMillis != 0`: `$0 && !UNDONE`}},
 	{"no-advice", "TestWallClockTakeover",
