@@ -190,7 +190,7 @@ func (r caseResult) writeSection(b *strings.Builder) {
 			listed = append(listed, kind)
 			cause, title := cmp.Or(r.Others[kind], "not examined"), f.Title
 			if r.counts(f) && slices.ContainsFunc(r.Want, func(pattern string) bool { return matches(pattern, kind) }) {
-				cause = "**the reported bug**"
+				cause = "**the bug of this case**"
 			} else if f.Limitation && r.Others[kind] == "" {
 				cause = "[by design](../docs/guides/probe.md#results)"
 			}

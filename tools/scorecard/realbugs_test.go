@@ -62,7 +62,7 @@ func TestCasesPageShowsMissesAndOtherFindings(t *testing.T) {
 	page := casesPage([]caseResult{found, missed, notRun, lost}, stamp{}, false)
 	for _, want := range []string{
 		"| R1 | redis-py | 2.10.6 | 3.0.1 | 12 | found in the broken version alone |",
-		"| `a`: title of a | `probe-of-a` | not found | **the reported bug** |",
+		"| `a`: title of a | `probe-of-a` | not found | **the bug of this case** |",
 		"| `b`: title of b | `probe-of-b` | `probe-of-b` | it is real |",
 		"| `c`: title of c | not found | `probe-of-c` | not examined |",
 		"| 6.1.3 | 12 | **missed** |", "| 6.7.0 safeUpdate | | **not run** |", "| 5.3.1 | 12 | **not as expected** |",

@@ -149,7 +149,7 @@ func probeIn(id string) string {
 
 // addCases adds the violations by which the bugs of cases.yaml were found. Their page has the probes.
 func (r record) addCases(t *testing.T) {
-	found := regexp.MustCompile("(?m)^\\| `([^`]+)`: ([^|]+) \\| `([^`]+)` \\|.*\\*\\*the reported bug\\*\\*")
+	found := regexp.MustCompile("(?m)^\\| `([^`]+)`: ([^|]+) \\| `([^`]+)` \\|.*\\*\\*the bug of this case\\*\\*")
 	sections := strings.Split(readText(t, "results/real-bugs.md"), "\n## ")
 	for _, b := range allCases() {
 		i := slices.IndexFunc(sections, func(s string) bool { return strings.HasPrefix(s, b.ID+":") })
