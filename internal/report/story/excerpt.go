@@ -251,7 +251,8 @@ func (x *excerpt) eventLines() (lines []*Line) {
 		default:
 			l.call = spanOf[e]
 		}
-		if l.call != nil && e.Phase == history.OK && x.sentNothing(l.call) {
+		// A random run keeps only its last requests, so the call's own count comes first.
+		if l.call != nil && e.Phase == history.OK && e.Requests == 0 && x.sentNothing(l.call) {
 			l.Notes = []string{"without a request"}
 		}
 		lines = append(lines, l)

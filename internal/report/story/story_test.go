@@ -237,3 +237,13 @@ func TestTaskIDsAreNotRewritten(t *testing.T) {
 		r.want(t, 5, "begins task "+id, "GET "+id)
 	}
 }
+
+// A random run keeps only its last requests, so a call may have sent some that are not in the result.
+func TestCallWhoseRequestsWereDroppedIsNotSaidToHaveNone(t *testing.T) {
+	r := newProbe()
+	r.call(0, history.OpAcquire, "SETNX").call(0, history.OpRelease, "DEL")
+	r.call(0, history.OpAcquire).cite()
+	r.History[len(r.History)-1].Requests = 1
+	r.call(1, history.OpAcquire, "SETNX").cite()
+	r.want(t, 10, `c0 acquired`, `!without a request`)
+}
