@@ -145,25 +145,37 @@ func (h *hold) latest() (last *view, expires time.Duration) {
 	return h.last, h.expires
 }
 
-// awaitEnd returns when the lease has ended, or ctx is done.
+// awaitEnd returns when the lease has ended, or ctx is done. ctx must be derived from h.ctx.
 func (h *hold) awaitEnd(ctx context.Context) {
 	for left := h.remaining(); left > 0 && h.t.rt.Sleep(ctx, left) == nil; {
 		left = h.remaining()
 	}
 }
 
+// whileHeld returns a context that ends with ctx or with the lease. A timeout would not do, because
+// a renewal may move the end of the lease. The caller must call stop.
+func (h *hold) whileHeld(ctx context.Context) (held context.Context, stop func()) {
+	held, cancel := context.WithCancelCause(ctx)
+	watching, unwatch := context.WithCancel(h.ctx)
+	join := h.t.rt.Go(func() {
+		h.awaitEnd(watching)
+		cancel(interrupted(watching))
+	})
+	return held, func() {
+		unwatch()
+		join()
+	}
+}
+
+var errRenewed = errors.New("another renewal has done the work")
+
 // renew extends the lease, and stores the changes that edit makes. It tries until the lease ends.
 func (h *hold) renew(ctx context.Context, edit func(*record)) error {
-	// A timeout would not do, because another renewal may move the end in the meantime.
-	ctx, cancel := context.WithCancel(ctx)
-	join := h.t.rt.Go(func() {
-		h.awaitEnd(ctx)
-		cancel()
-	})
-	defer join()
-	defer cancel()
-	last, _ := h.latest()
-	written, err := h.t.update(ctx, h.key, last, func(v *view) (*record, error) {
+	ctx, stop := h.whileHeld(ctx)
+	defer stop()
+	began := h.t.rt.Now()
+	first, _ := h.latest()
+	written, err := h.t.update(ctx, h.key, first, func(v *view) (*record, error) {
 		// A conflict alone does not mean that the lease is lost. The other write may have been
 		// this holder's own.
 		if !v.names(h.holder.ID) {
@@ -172,6 +184,10 @@ func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 		if h.remaining() == 0 {
 			return nil, context.Cause(h.ctx)
 		}
+		// On a slow network the heartbeat writes without a pause, and would win every time.
+		if last, _ := h.latest(); last.sentAt > began && last.has(edit) {
+			return nil, errRenewed
+		}
 		r := v.clone()
 		edit(r)
 		return r, nil
@@ -179,8 +195,11 @@ func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 	if err == nil {
 		h.confirm(written)
 	}
-	if h.remaining() == 0 {
+	switch {
+	case h.remaining() == 0:
 		return context.Cause(h.ctx)
+	case errors.Is(err, errRenewed):
+		return nil
 	}
 	return err
 }

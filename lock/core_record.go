@@ -99,6 +99,14 @@ func (r record) encode() []byte {
 	return append(value, bytes.Repeat([]byte{' '}, r.padding)...)
 }
 
+// has reports whether v already has the changes that edit makes.
+func (v *view) has(edit func(*record)) bool {
+	r := v.clone()
+	before := r.encode()
+	edit(r)
+	return bytes.Equal(before, r.encode())
+}
+
 // decodeRecord refuses a record that makes no sense, because a client that guesses at its meaning
 // could take over from a live holder.
 func decodeRecord(value []byte) (record, error) {

@@ -356,6 +356,58 @@ func TestRenewOutlastsExpiryThatAnotherHasMoved(t *testing.T) {
 	})
 }
 
+// If a round trip takes longer than RenewEvery, the heartbeat writes without a pause, and every
+// other write of the lease conflicts with it.
+func TestRenewIsNotStarvedByHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, cfg := newStore(memory.New()), config("a")
+		cfg.RenewEvery = 500 * ms
+		c := newClient(t, s, cfg)
+		l := mustAcquire(t, c, "k")
+		s.always(slow)
+		time.Sleep(750 * ms)
+		l.SetData([]byte("new"))
+		ctx, cancel := context.WithTimeout(t.Context(), validFor)
+		defer cancel()
+		began := l.ValidUntil() - l.Remaining()
+		if err := l.Renew(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got := l.ValidUntil(); got < began+validFor {
+			t.Errorf("a renewal at %s made the lease last until %s", began, got)
+		}
+		if got := inspect(t, c).Data; string(got) != "new" {
+			t.Errorf("the stored data is %q", got)
+		}
+	})
+}
+
+func TestReleaseEndsRenewInProgress(t *testing.T) {
+	for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal(), lock.WithMode(mode))
+			a.store.always(loseRequest)
+			renewed := make(chan error, 1)
+			go func() { renewed <- l.Renew(t.Context()) }()
+			synctest.Wait()
+			a.store.always(pass)
+			if err := l.Release(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			select {
+			case err := <-renewed:
+				if !errors.Is(err, lock.ErrReleased) {
+					t.Errorf("%v: Renew = %v, want ErrReleased", mode, err)
+				}
+			default:
+				t.Errorf("%v: Renew goes on after the release", mode)
+			}
+		})
+	}
+}
+
 func TestRenewInDoubtErrorIsNotDefinite(t *testing.T) {
 	for _, readFault := range []effect{unavailable, refuse} {
 		synctest.Test(t, func(t *testing.T) {

@@ -161,8 +161,11 @@ func (s *session) renewReader(ctx context.Context, h *hold, token uint64) error 
 		if i == 0 {
 			return h.renew(ctx, noEdit)
 		}
-		ctx, stop := withTimeout(ctx, s.rt, h.remaining(), errUnanswered)
+		ctx, stop := h.whileHeld(ctx)
 		defer stop()
+		// A read that hangs must leave time for the next renewal.
+		ctx, stopTimeout := withTimeout(ctx, s.rt, h.remaining(), errUnanswered)
+		defer stopTimeout()
 		switch v, err := s.read(ctx, s.name); {
 		case err != nil || slices.Contains(v.Readers, h.holder.ID):
 			return err

@@ -39,7 +39,7 @@ var breakages = []struct{ name, faults, property, file, old, replacement string 
 }
 
 // unnoticed extends a lease that the record no longer names.
-const unnoticed = `if UNDONE && !v.names(h.holder.ID) { own := *last; own.sentAt = h.t.rt.Now(); h.confirm(&own); return nil, errUnchanged }; $0`
+const unnoticed = `if UNDONE && !v.names(h.holder.ID) { own := *first; own.sentAt = h.t.rt.Now(); h.confirm(&own); return nil, errUnchanged }; $0`
 
 // maxCombinedSeeds is how soon each breakage must be found.
 const maxCombinedSeeds = 1000
