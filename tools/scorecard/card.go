@@ -95,8 +95,10 @@ type timing struct {
 	Median  time.Duration `json:"p50_ns"`
 	Max     time.Duration `json:"max_ns"`
 	// Overlaps is how often two clients held a lock at once.
-	Overlaps int      `json:"overlaps,omitempty"`
-	Notes    []string `json:"notes,omitempty"`
+	Overlaps int `json:"overlaps,omitempty"`
+	// Overloaded is set if the host stalled too much for the times to be trusted.
+	Overloaded bool     `json:"overloaded,omitempty"`
+	Notes      []string `json:"notes,omitempty"`
 }
 
 // load returns a card with a row for each lock. It keeps the results in rowsDir that

@@ -166,7 +166,7 @@ func (w *workspace) benchmark(ctx context.Context, l lock, arguments []string) (
 	}
 	return &timing{
 		stamp: w.stamp(), Samples: d.Count, Median: time.Duration(median.Value), Max: time.Duration(d.Max),
-		Overlaps: cell.Overlaps, Notes: res.Notes,
+		Overlaps: cell.Overlaps, Overloaded: cell.Overloaded, Notes: res.Notes,
 	}, nil
 }
 

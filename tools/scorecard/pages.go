@@ -292,6 +292,9 @@ func (t *timing) P50() string {
 	if t == nil {
 		return "not measured"
 	}
+	if t.Overloaded {
+		return humanize.Duration(t.Median) + " (overloaded host)"
+	}
 	return humanize.Duration(t.Median)
 }
 
@@ -300,7 +303,7 @@ func (t *timing) Details() string {
 	if t == nil {
 		return t.P50() + "."
 	}
-	text := fmt.Sprintf("median %s, slowest %s, of %d.", t.P50(), humanize.Duration(t.Max), t.Samples)
+	text := fmt.Sprintf("median %s, slowest %s, of %d.", humanize.Duration(t.Median), humanize.Duration(t.Max), t.Samples)
 	if t.Overlaps > 0 {
 		text += fmt.Sprintf(" Two holders: %s.", humanize.Counted(t.Overlaps, "time"))
 	}

@@ -129,8 +129,8 @@ const casesHeader = `# Reported bugs in real lock libraries
 
 %s wrote this on %s at commit %s, on %d cores. Each version is installed from its registry and
 probed once through an [adapter](../adapters/libraries) that declares no promises. %s
-R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and R11 to R15 have the result of their first run.
-R16 to R25 were missed at first, and the probes were then widened. R26 was found by a generated script.
+R1 to R10 were known when the probes were designed. The later cases were chosen to test them, and the sections of R11 to R15 also give the result of their first run.
+R16 to R25 and R27 were missed at first, and the probes were then widened. R26 was found by a generated script.
 
 | case | library | broken | fixed | seconds | result |
 | --- | --- | --- | --- | --- | --- |

@@ -247,3 +247,11 @@ func TestAdaptersAddNoDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestTableMarksTimeOfOverloadedHost(t *testing.T) {
+	for overloaded, want := range map[bool]string{false: "1s", true: "1s (overloaded host)"} {
+		if got := (&timing{Median: 1e9, Overloaded: overloaded}).P50(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
