@@ -11,7 +11,7 @@ import (
 
 const root = "../.."
 
-var update = flag.Bool("update", false, "copy the table of results/headline.md into the README")
+var update = flag.Bool("update", false, "copy the results into the README and results/benchmarks.md")
 
 func read(t *testing.T, name string) string {
 	t.Helper()
@@ -40,6 +40,35 @@ func TestREADMEHasTheHeadlineTable(t *testing.T) {
 		}
 	case got != want:
 		t.Errorf("the README has\n%s\nbut the result is\n%s\ngo test ./tools/figures -update copies it", got, want)
+	}
+}
+
+// benchmark matches an item of results/benchmarks.md: its link, the file that it names, and the quotation.
+var benchmark = regexp.MustCompile(`(?m)^(- \[.+\]\((lockbench/.+/result\.txt)\): ).*$`)
+
+func TestBenchmarksPageQuotesEveryResult(t *testing.T) {
+	const page = "results/benchmarks.md"
+	got := read(t, page)
+	want := benchmark.ReplaceAllStringFunc(got, func(item string) string {
+		m := benchmark.FindStringSubmatch(item)
+		answer, _, _ := strings.Cut(read(t, "results/"+m[2]), "\n\n")
+		return m[1] + words(answer)
+	})
+	if *update {
+		if err := os.WriteFile(filepath.Join(root, page), []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if got != want {
+		t.Errorf("%s does not quote the present results; go test ./tools/figures -update copies them", page)
+	}
+	runs, err := os.ReadDir(filepath.Join(root, "results/lockbench"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, run := range runs {
+		if !strings.Contains(got, "(lockbench/"+run.Name()+"/") {
+			t.Errorf("%s has no link to %s", page, run.Name())
+		}
 	}
 }
 
