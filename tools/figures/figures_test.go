@@ -61,7 +61,7 @@ func TestBenchmarksPageQuotesEveryResult(t *testing.T) {
 	} else if got != want {
 		t.Errorf("%s does not quote the present results; go test ./tools/figures -update copies them", page)
 	}
-	runs, err := os.ReadDir(filepath.Join(root, "results/lockbench"))
+	runs, err := os.ReadDir(filepath.Join(root, "results", "lockbench"))
 	if err != nil {
 		t.Fatal(err)
 	}
