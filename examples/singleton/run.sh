@@ -40,7 +40,8 @@ etcdctl)
 	;;
 consul)
 	from_conda consul consul 1.7.3
-	exec locksim probe "$@" --backend consul --work '^tick' -- consul lock '{lock}' "$here/job.sh"
+	# Consul's manual warns that a shell in between may not pass a signal on to the job.
+	exec locksim probe "$@" --backend consul --work '^tick' -- consul lock -shell=false '{lock}' "$here/job.sh"
 	;;
 lockrun)
 	exec locksim probe "$@" --backend redis --ttl 3s --work '^tick' -- lockrun --backend redis --lock '{lock}' --ttl 3s -- "$here/job.sh"
