@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/workload"
 )
 
@@ -287,10 +288,27 @@ func (b bug) shows(kind string) bool { return slices.Contains(b.Findings, kind) 
 // kinds returns the kind of f, such as "release/late/two-holders", and of the findings folded into it.
 func (f finding) kinds() (all []string) {
 	for _, id := range append([]string{f.ID}, f.Also...) {
-		kind, _, _ := strings.Cut(id, ":")
-		all = append(all, kind)
+		all = append(all, kindOf(id))
 	}
 	return all
+}
+
+// kindOf returns the kind of the finding with the given ID.
+func kindOf(id string) string {
+	kind, _, _ := strings.Cut(id, ":")
+	return kind
+}
+
+// probeIn returns the name of the probe that the ID of a finding contains, or "" if it contains none.
+func probeIn(id string) string {
+	parts := strings.Split(id, ":")
+	if len(parts) > 1 && strings.Contains(parts[1], "/") {
+		return parts[1]
+	}
+	if name, _, ok := strings.Cut(id, "/no-fault/"); ok && (script.Probe{Script: name}).Validate() == nil {
+		return name
+	}
+	return ""
 }
 
 func (f finding) violates() bool { return !f.Limitation && !f.Warning && !f.Unconfirmed }

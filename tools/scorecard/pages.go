@@ -64,6 +64,11 @@ func (c *card) save(root string) error {
 	for name, text := range files {
 		err = errors.Join(err, os.WriteFile(filepath.Join(root, name), text, 0o644))
 	}
+	for _, r := range c.Rows {
+		if r.Stories() == "" { // an earlier run may have had some
+			err = errors.Join(err, os.RemoveAll(filepath.Join(root, rowsDir, r.ID+".txt")))
+		}
+	}
 	return err
 }
 
@@ -151,7 +156,8 @@ func (*card) Method() []string {
 			"A limitation is harm that follows from what the lock declares and what its API lacks, such as a paused holder that outlives its lease. It may mean two holders. " +
 			"Not tested lists the faults and checks that the server or the adapter did not allow.",
 		"A scheduler or queue is probed as an application, through a worker in `examples/tasks`. It is not counted among the libraries. " +
-			"Its violations are tasks that are lost or repeated, and workers that stop taking tasks.",
+			"Its violations are tasks that are lost or repeated, and workers that stop taking tasks. " +
+			"A repetition counts as documented if we found that the authors ask for tasks that are safe to repeat, even if they do not name its cause.",
 		"A model is our own implementation of a published protocol, probed in the simulator. It is not counted among the libraries. " +
 			"Its violations are counted by finding, so several may have one cause, and no script confirms them with the library.",
 		"Acquire is the median time to acquire a free lock (`lockbench " + strings.Join(acquireArguments, " ") + "`). " +
@@ -260,6 +266,28 @@ func (r *row) Label(b bug) string {
 		return "Missed by the probes"
 	}
 	return ""
+}
+
+// ShownBy says which probe has shown a bug, in words that follow "Shown by". It returns "" if none has.
+// A finding names only the probe of its simplest failure, which may be that of another bug.
+func (r *row) ShownBy(b bug) string {
+	violations := r.Violations(b)
+	if len(violations) == 0 {
+		return ""
+	}
+	for _, f := range violations {
+		if b.shows(kindOf(f.ID)) {
+			return "the probe `" + f.Probe + "`"
+		}
+	}
+	for _, f := range violations {
+		for _, id := range f.Also {
+			if b.shows(kindOf(id)) && probeIn(id) != "" {
+				return "the probe `" + probeIn(id) + "`, which was grouped with `" + f.Probe + "`"
+			}
+		}
+	}
+	return "a probe that was grouped with `" + violations[0].Probe + "`"
 }
 
 // Verdict returns the outcomes on one line.

@@ -28,6 +28,15 @@ func TestPagesMatchResults(t *testing.T) {
 			t.Errorf("%s is stale; run go run ./tools/scorecard -steps '' (%v):\n%s", name, err, diff)
 		}
 	}
+	entries, err := os.ReadDir(filepath.Join(root, rowsDir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		if files[rowsDir+"/"+e.Name()] == nil {
+			t.Errorf("%s/%s is left from an earlier result", rowsDir, e.Name())
+		}
+	}
 	for _, r := range c.Rows {
 		if r.Probe == nil || len(r.Shown()) < len(r.Bugs) {
 			t.Errorf("%s: violations: %s", r.ID, r.Verdict())
@@ -132,6 +141,24 @@ func TestWhichFindingsAreConfirmed(t *testing.T) {
 		}
 		if (len(r.Found()) == 1) != c.want || (len(r.WithoutScript()) == 0) != c.want {
 			t.Errorf("%s and %v: got %q", c.listed, c.found.kinds(), r.Verdict())
+		}
+	}
+}
+
+func TestBugIsShownByItsOwnProbe(t *testing.T) {
+	r := row{Probe: &probeResult{Findings: []finding{
+		{ID: "a:leader/0/partition", Probe: "leader/0/partition", Also: []string{"b:leader/0/kill-main", "c", "d"}},
+		{ID: "d", Probe: "leader/0/pause"},
+	}}}
+	for kind, want := range map[string]string{
+		"a": "the probe `leader/0/partition`",
+		"b": "the probe `leader/0/kill-main`, which was grouped with `leader/0/partition`",
+		"c": "a probe that was grouped with `leader/0/partition`",
+		"d": "the probe `leader/0/pause`",
+		"e": "",
+	} {
+		if got := r.ShownBy(bug{Findings: []string{kind}}); got != want {
+			t.Errorf("%s: got %q, want %q", kind, got, want)
 		}
 	}
 }

@@ -114,8 +114,7 @@ func (r record) addScorecard(t *testing.T) {
 			continue
 		}
 		bugOf := func(id string) string {
-			kind, _, _ := strings.Cut(id, ":")
-			if i := slices.IndexFunc(row.Bugs, func(b bug) bool { return slices.Contains(b.Findings, kind) }); i >= 0 {
+			if i := slices.IndexFunc(row.Bugs, func(b bug) bool { return b.shows(kindOf(id)) }); i >= 0 {
 				return row.ID + " " + row.Bugs[i].Findings[0]
 			}
 			return ""
@@ -133,18 +132,6 @@ func (r record) addScorecard(t *testing.T) {
 			}
 		}
 	}
-}
-
-// probeIn returns the name of the probe that the ID of a finding contains, or "" if it contains none.
-func probeIn(id string) string {
-	parts := strings.Split(id, ":")
-	if len(parts) > 1 && strings.Contains(parts[1], "/") {
-		return parts[1]
-	}
-	if name, _, ok := strings.Cut(id, "/no-fault/"); ok && (script.Probe{Script: name}).Validate() == nil {
-		return name
-	}
-	return ""
 }
 
 // addCases adds the violations by which the bugs of cases.yaml were found. Their page has the probes.
