@@ -5,6 +5,7 @@ import logging
 import os
 
 import nats
+from nats.js.errors import KeyNotFoundError
 from nats_semaphore import NatsSemaphoreContext, SemaphoreBucketConfig
 
 HOST, PORT = os.environ.get("SERVER", "127.0.0.1:4222").split(":")
@@ -40,6 +41,8 @@ async def two_holders(port, bucket, fault):
             await b.acquire(timeout=1.5 * TTL, renew_interval=RENEW)
         except asyncio.TimeoutError:
             return False
+        except KeyNotFoundError:  # the key expired between the two requests of nats-py's create
+            await b.acquire(timeout=RENEW, renew_interval=RENEW)
         return True
 
 
