@@ -227,19 +227,27 @@ func (w *workspace) script(ctx context.Context, l lock, b bug) (string, error) {
 	if !l.Queue {
 		return w.runScript(ctx, l.Library, l.Version, file, env)
 	}
-	python, err := w.installQueue(ctx, l)
+	interpreter, err := w.installQueue(ctx, l, file)
 	if err != nil {
 		return "", err
 	}
 	env = append(env, "REDIS_URL=redis://"+server.Address(0))
-	return output(ctx, "", slices.Concat([]string{"env"}, env, []string{python, file}, strings.Fields(b.Script)[1:])...)
+	return output(ctx, "", slices.Concat([]string{"env"}, env, interpreter, []string{file}, strings.Fields(b.Script)[1:])...)
 }
 
-// installQueue installs a queue for Python, and returns the interpreter of its virtual environment.
-func (w *workspace) installQueue(ctx context.Context, l lock) (string, error) {
+// installQueue installs a queue, and returns the command that runs a script in Python or Java with it.
+func (w *workspace) installQueue(ctx context.Context, l lock, script string) ([]string, error) {
 	words, err := w.commandLine(ctx, l, "locksim", []string{"probe", "--help"}) // queueScript installs before it starts locksim
 	if err == nil {
 		_, err = output(ctx, "", words...)
 	}
-	return filepath.Join(filepath.Dir(w.cache), "tasks", l.Application, "bin", "python3"), err
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Join(filepath.Dir(w.cache), "tasks", l.Application)
+	if filepath.Ext(script) == ".java" {
+		classPath, err := os.ReadFile(filepath.Join(dir, "classpath"))
+		return []string{"java", "-cp", string(classPath)}, err
+	}
+	return []string{filepath.Join(dir, "bin", "python3")}, nil
 }

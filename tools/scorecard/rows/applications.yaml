@@ -108,6 +108,7 @@
       script: orphaned_command.py
       status: undocumented
       note: >-
+        The documentation promises to end the child if the lock is lost, and does not mention SIGKILL.
         Issue 2489, which is closed, asked the same only for signals that can be caught. It cannot happen in a container
         or a systemd unit that ends with that process.
       report: consul-lock-orphaned-command.md
@@ -188,6 +189,19 @@
   application: redbeat
   usage: The scheduler of `celery beat`, with one periodic task.
   docs: https://github.com/sibson/redbeat
+  bugs:
+    - title: A standby whose clock is behind postpones the leader's tasks when it starts
+      findings: [standby/clock/stuck, leader/clock/stuck]
+      cause: >-
+        Every instance saves the static schedule before it asks for the lock. `due_at` adds the time that remains by its
+        own clock to the time of the last run by the leader's, so a task's next run is postponed by up to the difference
+        between the clocks. The lock itself is not affected.
+      script: late_standby.py
+      status: undocumented
+      note: >-
+        Not in the README, the page on its design, or the issues that a search for clocks found. Pull request 233, which
+        is closed, proposed not to reschedule static entries at the start.
+      report: redbeat-late-standby.md
 
 - id: yoyo
   title: yoyo-migrations

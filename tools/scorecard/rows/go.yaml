@@ -16,11 +16,12 @@
   docs: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection
   bugs:
     - title: A leader that lost its Lease takes it back, and is never told
-      findings: [renewal/any/never-told]
+      findings: [renewal/any/never-told, B.release+pass/after-fault/stuck]
       cause: >-
         `renew` calls `tryAcquireOrRenew`, which also acquires a Lease that another leader has held and released
         meanwhile, so the leader's context is not canceled. It takes a pause of the leader, or a delay of the reply to
-        its acquire, that is longer than the lease.
+        its acquire, that is longer than the lease. The probes also report this as a stuck lock, because the old leader
+        keeps the Lease without a new term. That is no further harm.
       script: silent_retake.go
       status: documented
       source: https://pkg.go.dev/k8s.io/client-go/tools/leaderelection

@@ -72,7 +72,7 @@
   docs: https://github.com/awslabs/amazon-dynamodb-lock-client/blob/master/README.md
   bugs:
     - title: A late heartbeat of an old lease stops the renewal of the new one
-      findings: [retry/any/lease-lost]
+      findings: [retry/any/lease-lost, A2.try/after-fault/lease-lost]
       cause: >-
         When a heartbeat is refused, `sendHeartbeat` forgets whichever lease the client has for that key. If the
         heartbeat was delayed for a lease and the client has acquired the lock again, the new lease expires. Its holder

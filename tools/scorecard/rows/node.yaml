@@ -126,6 +126,19 @@
         Not in the documentation of Election, or the issues that a search for elections found. Issue 158, which is
         closed, has elections without a leader after a restart of etcd; we could not tell whether the cause is the same.
       report: etcd3-waits-for-itself.md
+    - title: A candidate whose lease has expired is elected beside the leader
+      findings: [acquire/interrupted/two-holders]
+      cause: >-
+        `Campaign.waitForElected` returns when there is no older key, and does not check that its own key still exists.
+        After an outage that outlasts the lease, the campaign emits `elected`. In the probe and the script, `error`
+        followed, so a leader that stops on it overlapped only briefly.
+      script: expired_candidate.mjs
+      status: undocumented
+      note: >-
+        Issue 158, which is closed, has two leaders after an outage; we could not tell whether the cause is the same.
+        The documentation says that "only one can be the leader at a time". In etcd's Go client, `Mutex` has the check,
+        but `Election`, which this library follows, does not (pull request 22387).
+      report: etcd3-expired-candidate.md
 
 - id: proper-lockfile
   title: proper-lockfile

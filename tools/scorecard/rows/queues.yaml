@@ -10,12 +10,15 @@
   bugs:
     - title: A worker that was paused makes a unique cron job run twice
       cause: >-
-        `run_cron` queues every run that the worker has missed, even if another worker has finished it. Only the job's
-        in-progress key holds the copy back, and that key expires after 60 s.
+        `run_cron` queues every run that the worker has missed, even if another worker has finished it. Unless its result is
+        kept, only the job's in-progress key holds the copy back, and that key expires after 60 s.
       script: late_cron.py
       status: reported
       source: https://github.com/python-arq/arq/issues/196
-      note: The issue describes a late worker that queues a finished job again, and proposes the 60 s as a fix.
+      note: >-
+        The issue describes a late worker that queues a finished job again, and proposes the 60 s as a fix. arq warns
+        that a canceled job may run again, but says that a unique cron job "will only be run once even if multiple
+        workers are running". By its documentation, `keep_result` should prevent the copy; we did not test that.
       report: arq-late-cron.md
 
 - id: asynq
@@ -44,16 +47,17 @@
     A task queue for Python, tested for delivery at least once. Tasks are acknowledged late, and the visibility timeout
     is 3 s.
   bugs:
-    - title: After a failed acknowledgment, a worker takes no more tasks
-      findings: [task/interrupted/takes-no-tasks, task/late/takes-no-tasks]
+    - title: After a failed acknowledgment, a worker with one prefetch slot takes no more tasks
+      findings: [task/interrupted/takes-no-tasks, task/late/takes-no-tasks, task/server/takes-no-tasks]
       cause: >-
-        If an acknowledgment fails, the task's prefetch slot is never freed. A worker with one slot stays alive, but
-        fetches nothing.
+        kombu's `QoS.ack` frees the task's prefetch slot only after its request to Redis has succeeded, so each failed
+        acknowledgment costs a slot. A worker that has none left stays alive, but fetches nothing.
       script: confirm.py celery-ack-reset celery-ack-timeout
       status: undocumented
       note: >-
         Issues 8030 and 8091 have the same symptom after a reconnection; we could not tell whether the cause is the
-        same. The documentation was not searched.
+        same. Celery's guide to Redis does not mention it. The probe with an outage of the server also reported a lost
+        task, which this script does not show, and whose cause we have not established.
       report: celery-failed-ack.md
     - title: A fault while a task is fetched loses the task, despite acks_late
       findings: [task/interrupted/task-lost, task/crashed/task-lost]
@@ -63,16 +67,21 @@
       script: confirm.py celery-claim-reset celery-claim-crash
       status: reported
       source: https://github.com/celery/celery/issues/4354
-      note: That issue describes the loss of a reply to `BRPOP` during a shutdown.
+      note: >-
+        That issue describes the loss of a reply to `BRPOP` during a shutdown, and kombu's pull request 1733 addresses
+        only that case. Celery's guide to tasks says that a message stays in the queue until it has been acknowledged.
       report: celery-lost-claim.md
     - title: Clock skew between workers repeats tasks
       findings: [task/clock/ran-twice]
       cause: >-
         The visibility timeout compares the clock of the worker that fetched a task with the clock of the worker that
-        restores it. The example has a timeout of 3 s; the default needs far more skew.
+        restores it. The example has a timeout of 3 s; with the default, a short task needs about an hour of skew.
       script: confirm.py celery-clock
-      status: undocumented
-      note: A search of a copy of the issues found no report. The documentation was not searched.
+      status: documented
+      source: https://docs.celeryq.dev/en/v5.6.3/userguide/tasks.html
+      note: >-
+        Only in general: `acks_late`, which the example sets, is meant for tasks that are idempotent. The guide to Redis
+        does not say that clocks must agree.
       report: celery-clock-skew.md
 
 - id: db-scheduler
@@ -81,7 +90,20 @@
   version: {number: 16.12.0}
   application: db-scheduler
   queue: true
-  usage: A scheduler for Java, tested for delivery at least once.
+  usage: A scheduler for Java, tested for delivery at least once. An execution is dead after 2 s without a heartbeat.
+  bugs:
+    - title: Clock skew between schedulers repeats tasks
+      findings: [task/clock/ran-twice]
+      cause: >-
+        Heartbeats are written and compared by the schedulers' own clocks, so one whose clock is ahead revives the
+        executions of the others. With the default heartbeats, that needs 25 to 30 minutes of skew.
+      script: ClockSkew.java
+      status: reported
+      source: https://github.com/kagkarlsson/db-scheduler/issues/433
+      note: >-
+        The author proposes there to use the database's clock; the issue was open in the copy that we read. The README of
+        6.8 says "Guarantees execution by single scheduler instance".
+      report: db-scheduler-clock-skew.md
 
 - id: dramatiq
   title: Dramatiq
@@ -98,16 +120,23 @@
         message, and its heartbeats keep others from requeuing it.
       script: confirm.py dramatiq-claim-reset
       status: undocumented
-      note: A search of a copy of the issues found no report. The documentation was not searched.
+      note: >-
+        The documentation says that after a network failure, a worker's messages "will eventually be re-delivered to it
+        (assuming it recovers) or another worker". This one is requeued only after the worker has ended. Issue 527 is
+        similar, for delayed messages after a restart of Redis.
       report: dramatiq-lost-fetch.md
     - title: Clock skew between workers repeats tasks
       findings: [task/clock/ran-twice]
       cause: >-
         Heartbeats are written and compared by the workers' own clocks, so a worker whose clock is ahead requeues the
-        messages of live workers. The example has a timeout of 3 s; the default needs far more skew.
+        messages of live workers. The example has a timeout of 3 s, and checks it at every fetch; the defaults are 60 s
+        and one request in 1,000.
       script: confirm.py dramatiq-clock
-      status: undocumented
-      note: A search of a copy of the issues found no report. The documentation was not searched.
+      status: documented
+      source: https://github.com/Bogdanp/dramatiq/blob/master/docs/source/best_practices.rst
+      note: >-
+        Only in general: "running your actor multiple times must be safe". The page gives failures of workers as the
+        reason, and does not mention clocks.
       report: dramatiq-clock-skew.md
 
 - id: graphile-worker
@@ -168,5 +197,7 @@
         with the clock of another worker. The skew must exceed a minute.
       script: confirm.py rq-clock
       status: undocumented
-      note: A search of a copy of the issues found no report. The documentation was not searched.
+      note: >-
+        We found nothing about clocks in RQ's pages on workers and exceptions, or in a copy of its issues. The job repeats
+        only because the example asks for retries. The example does maintenance every 5 s; the default is 600 s.
       report: rq-clock-skew.md

@@ -1,7 +1,8 @@
 //go:build ignore
 
 // A leads on a reply that arrived after B had taken over its Lease. If B releases the Lease within
-// RenewDeadline, A's renewal acquires it again, and A is never told that it had lost it.
+// RenewDeadline, A's renewal acquires it again, and A is never told that it had lost it. A third
+// candidate then waits in vain.
 package main
 
 import (
@@ -54,27 +55,31 @@ func lead(ctx context.Context, lease, id string, delay func()) context.Context {
 	return <-leads
 }
 
-// told reports whether A is told to stop within 25 s, if B leads beside it for the given time.
-func told(both time.Duration) bool {
+// An outcome says whether A was told to stop, and whether C became the leader.
+type outcome struct{ told, replaced bool }
+
+// run lets B lead beside A for the given time. C becomes a candidate 5 s after B has stopped, and waits for 20 s.
+func run(both time.Duration) outcome {
 	lease := strings.ToLower(rand.Text())
 	b, stopB := context.WithCancel(context.Background())
 	a := lead(context.Background(), lease, "a", func() { lead(b, lease, "b", func() {}) })
-	time.AfterFunc(both, stopB)
-	select {
-	case <-a.Done():
-		return true
-	case <-time.After(25 * time.Second):
-		return false
-	}
+	time.Sleep(both)
+	stopB()
+	time.Sleep(5 * time.Second)
+	c := make(chan context.Context, 1)
+	go func() { c <- lead(context.Background(), lease, "c", func() {}) }()
+	time.Sleep(20 * time.Second)
+	return outcome{told: a.Err() != nil, replaced: len(c) > 0}
 }
 
 func main() {
-	control := make(chan bool)
-	go func() { control <- told(time.Minute) }()
-	if ifReleased, ifKept := told(5*time.Second), <-control; ifReleased || !ifKept {
-		fmt.Printf("not reproduced: A was told: %v if B released the Lease, %v if B kept it\n", ifReleased, ifKept)
+	control := make(chan outcome)
+	go func() { control <- run(20 * time.Second) }()
+	early, late := run(5*time.Second), <-control
+	if early.told || early.replaced || !late.told || !late.replaced {
+		fmt.Printf("not reproduced: %+v if B released the Lease early, %+v if B kept it for longer\n", early, late)
 		return
 	}
-	fmt.Println("control: when B kept the Lease, A was told to stop")
-	fmt.Println("reproduced: A and B both led for 5s, and 20s later A had still not been told to stop")
+	fmt.Println("control: when B kept the Lease for 20s, A was told to stop, and C led after B")
+	fmt.Println("reproduced: A and B both led for 5s; 25s later A had still not been told to stop, and C could not lead")
 }

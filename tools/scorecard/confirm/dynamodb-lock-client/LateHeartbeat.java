@@ -4,7 +4,7 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import com.amazonaws.services.dynamodbv2.*;
 import java.net.URI;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.*;
 import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
 import software.amazon.awssdk.core.interceptor.*;
 import software.amazon.awssdk.regions.Region;
@@ -27,9 +27,12 @@ public class LateHeartbeat implements ExecutionInterceptor {
         .withLeaseDuration(3000L).withHeartbeatPeriod(500L).withCreateHeartbeatBackgroundThread(true).build());
   }
 
-  /** Reports whether B takes A's second lease. The old heartbeat arrives before A acquires again, or if late, after. */
-  static boolean taken(DynamoDbClient dynamo, boolean late) throws Exception {
-    var options = AcquireLockOptions.builder("lock-" + late).withTimeUnit(MILLISECONDS).withAdditionalTimeToWaitForLock(5000L).build();
+  /**
+   * Reports whether B takes A's second lease, which A acquires in the given thread. The old heartbeat arrives before
+   * that acquire, or if late, after.
+   */
+  static boolean taken(DynamoDbClient dynamo, boolean late, Executor thread) throws Exception {
+    var options = AcquireLockOptions.builder("lock-" + System.nanoTime()).withTimeUnit(MILLISECONDS).withAdditionalTimeToWaitForLock(5000L).build();
     AmazonDynamoDBLockClient a = client(dynamo), b = client(dynamo);
     deliver = new CompletableFuture<>();
     a.acquireLock(options);
@@ -38,7 +41,9 @@ public class LateHeartbeat implements ExecutionInterceptor {
       deliver.complete(null);
       Thread.sleep(1000);
     }
-    a.acquireLock(options);
+    var again = new FutureTask<>(() -> a.acquireLock(options));
+    thread.execute(again);
+    again.get();
     deliver.complete(null);
     return b.tryAcquireLock(options).isPresent();
   }
@@ -51,10 +56,12 @@ public class LateHeartbeat implements ExecutionInterceptor {
     var capacity = ProvisionedThroughput.builder().readCapacityUnits(10L).writeCapacityUnits(10L).build();
     AmazonDynamoDBLockClient.createLockTableInDynamoDB(CreateDynamoDBTableOptions.builder(dynamo, capacity, TABLE).build());
 
-    boolean control = taken(dynamo, false), provoked = taken(dynamo, true);
+    Executor same = Runnable::run, another = Executors.newSingleThreadExecutor();
+    boolean control = taken(dynamo, false, same) || taken(dynamo, false, another);
+    boolean provoked = taken(dynamo, true, same) && taken(dynamo, true, another);
     if (!control && provoked) {
       System.out.println("control: when the delayed heartbeat arrived before A acquired again, A kept its new lease of 3 s while B tried for 8 s");
-      System.out.println("reproduced: when a heartbeat of A's expired lease arrived after A had acquired again, the new lease was not renewed, and B took it");
+      System.out.println("reproduced: when a heartbeat of A's expired lease arrived after A had acquired again, in the same thread or another, the new lease was not renewed, and B took it");
     } else {
       System.out.println("not reproduced: B took the lock if the heartbeat came before the second acquire: " + control + ", after it: " + provoked);
     }
