@@ -30,7 +30,8 @@ import (
 //   - a history.OpRequest for each of the lock's requests that reached the server;
 //   - a history.OpClaim with TTL 0 for each release;
 //   - a history.OpClaim for each grant whose record another replica has deleted; see deletedGrant;
-//   - a history.OpClaim for any other write of the lock's Kubernetes Lease, unless it was refused.
+//   - a history.OpClaim for any other write of the lock's Kubernetes Lease, unless it was refused
+//     or changed nothing.
 //
 // An OpClaim says that a replica has taken the lock for the event's TTL, or has left it free. It has
 // nothing to do with the claim of a task.
@@ -42,9 +43,14 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		held:       map[process][]wire.Hold{},
 	}
 	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
+	written := writtenLeases{}
 	for _, q := range requests {
 		if q.Delivered == 0 {
 			continue
+		}
+		left, unchanged := written.unchangedBy(q)
+		if unchanged {
+			q.Lease = left
 		}
 		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
 		// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
@@ -86,7 +92,7 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				claim.TTL = grant.Lease
 				events = append(events, claim)
 			}
-		case lease != nil && recorded && outcome != wire.Refused:
+		case lease != nil && recorded && outcome != wire.Refused && !unchanged:
 			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
 			// q states none, as a patch may, the previous duration still holds.
 			if q.Deletes == nil {
@@ -132,6 +138,33 @@ func (c *classifier) lateGrants(p *history.Params, h history.Events, requests []
 
 // leaseWrite matches a request that writes a Kubernetes Lease, and captures the name of the Lease.
 var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
+
+// leaseVersion matches the resource version in the text of a request for a Lease, or in its reply.
+var leaseVersion = regexp.MustCompile(` version \S+`)
+
+// writtenLeases has the latest write of each Kubernetes Lease that may have changed it.
+type writtenLeases map[string]wire.Request
+
+// unchangedBy reports whether q is a write that has left a Lease as it was. The API server acknowledges
+// such a write, but keeps the version, so the other replicas see no renewal. client-go sends one when it
+// repeats a renewal whose reply was late. left is then what remains of the lease that the earlier write
+// took, or 0 if nothing is known to remain. unchangedBy updates w, so it must be called in the order of the log.
+func (w writtenLeases) unchangedBy(q wire.Request) (left time.Duration, unchanged bool) {
+	lease := leaseWrite.FindStringSubmatch(q.Text)
+	if lease == nil || q.Outcome() == wire.Refused {
+		return 0, false
+	}
+	earlier := w[lease[1]]
+	switch version := leaseVersion.FindString(q.Reply); {
+	case version == "" || q.Deletes != nil:
+	case version == leaseVersion.FindString(earlier.Reply):
+		return max(0, earlier.Delivered+earlier.Lease-q.Delivered), true
+	case version == leaseVersion.FindString(q.Text): // the log lacks the reply to the earlier write
+		return 0, true
+	}
+	w[lease[1]] = q
+	return 0, false
+}
 
 // leaseName returns the name under which a Kubernetes Lease appears in the history. If the real name
 // contains a secret, the secret is masked and a number is appended, because two Leases might

@@ -203,6 +203,37 @@ func TestRefusedRequestStatesNoLease(t *testing.T) {
 	}
 }
 
+// A lease of 10 is taken at time 1, and written again at time 4.
+func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
+	for _, c := range []struct {
+		text, reply    string
+		request, claim time.Duration // the ttls of the events
+	}{
+		{"update leases job if version 7 holder=a", "200 OK version 70 holder=a", 10, 10},
+		{"update leases job if version 7 holder=a", "200 OK version 7 holder=a", 7, 0},
+		{"update leases job if version 8 holder=a", "200 OK version 8 holder=a", 0, 0},
+		{"update leases job if version 7 holder=a", "", 10, 10}, // it may have been renewed
+		{"patch leases job holder=a", "200 OK version 8 holder=a", 10, 10},
+		{"patch leases job holder=a", "200 OK version 7 holder=a", 7, 0},
+	} {
+		w := converse("tick")
+		w.SetLock(regexp.MustCompile("job"))
+		events := w.leaseEvents(nil, []wire.Request{
+			{Delivered: 1, Lease: 10, Text: "create leases job holder=a", Reply: "201 Created version 7 holder=a"},
+			{Delivered: 4, Lease: 10, Text: c.text, Reply: c.reply},
+		})
+		got := map[history.Op]time.Duration{}
+		for _, e := range events {
+			if e.At == 4 {
+				got[e.Op] = e.TTL
+			}
+		}
+		if got[history.OpRequest] != c.request || got[history.OpClaim] != c.claim {
+			t.Errorf("%s -> %s: got %v, want a request with %v and a claim with %v", c.text, c.reply, got, c.request, c.claim)
+		}
+	}
+}
+
 func TestLateGrants(t *testing.T) {
 	const s = time.Second
 	work := func(at time.Duration) history.Event { return history.Event{At: int64(at), Op: history.OpWork} }
