@@ -165,7 +165,9 @@
   library: {adapter: kube-controller-manager, registry: program, backend: kubernetes}
   version: {number: 1.34.3}
   application: kube-controller-manager
-  usage: With its default lease and one controller, while replica sets are created.
+  usage: >-
+    With its default lease and one controller, while replica sets are created. In the run of 2027-01-03, the finding
+    without a script blames the wrong replica, by a mistake of Lockproof that is fixed: the lease had expired.
   docs: https://kubernetes.io/docs/reference/command-line-tools-reference/kube-controller-manager/
   bugs:
     - title: After a pause, the old leader works for 10 s although it has seen its successor
