@@ -164,6 +164,7 @@ func (*card) Method() []string {
 			"Failover is the median time from a holder's crash until a waiting client has the lock (`lockbench " +
 			strings.Join(failoverArguments, " ") + "`), with many locks in each client. " +
 			"Both ask for a ttl of 2s. Clients and server share one machine with two cores, so compare acquire times only within a store and a language. " +
+			"Even then, a factor of two or three says little, because the rows were timed on different processors. " +
 			"Speed is no evidence of safety.",
 	}
 }
