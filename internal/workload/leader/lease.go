@@ -52,17 +52,8 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		if unchanged {
 			q.Lease = left
 		}
-		request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
-		// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
-		// for the lock's requests is known. Without a pattern, any request may pass for one of the
-		// lock's, even one that sets the ttl of a cache entry.
-		//
-		// A refused request has set no ttl. For example, a leader may try SET NX before each renewal.
-		// If it is paused between the two, its lease still counts from the previous renewal.
-		if c.KnowsLock() && q.Outcome() != wire.Refused {
-			request.TTL = q.Lease
-		}
-		// Record every request that matches that pattern, even a unit of work, because one request
+		request := c.requestEvent(q)
+		// Record every request that matches the lock's pattern, even a unit of work, because one request
 		// may both do work and renew the lease. (That is why c.IsLockRequest, which is false for
 		// work, is not used.) Skip only background requests, such as pings, which maintain a
 		// connection.
@@ -109,6 +100,21 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		}
 	}
 	return events
+}
+
+// requestEvent returns the history.OpRequest for q, with the ttl that q gives the lock, if that is known.
+func (c *classifier) requestEvent(q wire.Request) history.Event {
+	request := history.Event{At: int64(q.Delivered), Op: history.OpRequest, Phase: history.Info, Client: q.Client}
+	// q.Lease is the ttl that q sets on a key. Take it for the ttl of the lock only if a pattern
+	// for the lock's requests is known. Without a pattern, any request may pass for one of the
+	// lock's, even one that sets the ttl of a cache entry.
+	//
+	// A refused request has set no ttl. For example, a leader may try SET NX before each renewal.
+	// If it is paused between the two, its lease still counts from the previous renewal.
+	if c.KnowsLock() && q.Outcome() != wire.Refused {
+		request.TTL = q.Lease
+	}
+	return request
 }
 
 // lateGrants returns a second history.OpRequest for each request that may have waited in the server
