@@ -175,6 +175,8 @@ func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 	defer stop()
 	began := h.t.rt.Now()
 	first, _ := h.latest()
+	wanted := first.clone()
+	edit(wanted)
 	written, err := h.t.update(ctx, h.key, first, func(v *view) (*record, error) {
 		// A conflict alone does not mean that the lease is lost. The other write may have been
 		// this holder's own.
@@ -185,7 +187,8 @@ func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 			return nil, context.Cause(h.ctx)
 		}
 		// On a slow network the heartbeat writes without a pause, and would win every time.
-		if last, _ := h.latest(); last.sentAt > began && last.has(edit) {
+		// Its write counts for this renewal if it is as recent, and so is its content.
+		if last, _ := h.latest(); last.sentAt > began && last.edition >= wanted.edition {
 			return nil, errRenewed
 		}
 		r := v.clone()

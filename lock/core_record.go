@@ -39,7 +39,10 @@ type record struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
 
 	unknown map[string]json.RawMessage // fields of a later release, which every write preserves
-	padding int                        // the number of spaces that follow the JSON; see content.store
+
+	// These belong to one write, and are not read back from the store. See content.store.
+	padding int    // the number of spaces that follow the JSON
+	edition uint64 // that of the holder's content in this write, or 0
 }
 
 // knownFields are the JSON names in a record.
@@ -74,6 +77,7 @@ func (r *record) names(id string) bool { return r.Holder != nil && r.Holder.ID =
 // clone returns a copy of r for the next write.
 func (r record) clone() *record {
 	r.padding = 0
+	r.edition = 0
 	return &r
 }
 
@@ -97,14 +101,6 @@ func (r record) encode() []byte {
 		value, _ = json.Marshal(fields)
 	}
 	return append(value, bytes.Repeat([]byte{' '}, r.padding)...)
-}
-
-// has reports whether v already has the changes that edit makes.
-func (v *view) has(edit func(*record)) bool {
-	r := v.clone()
-	before := r.encode()
-	edit(r)
-	return bytes.Equal(before, r.encode())
 }
 
 // decodeRecord refuses a record that makes no sense, because a client that guesses at its meaning

@@ -68,6 +68,13 @@ var goldenRecords = []struct {
 	},
 }
 
+// A client's next lease begins with the record of its last release, and counts editions from 0 again.
+func TestCloneDropsFieldsOfOneWrite(t *testing.T) {
+	if r := (record{padding: 1, edition: 1}).clone(); r.padding != 0 || r.edition != 0 {
+		t.Errorf("the clone has padding %d and edition %d", r.padding, r.edition)
+	}
+}
+
 func TestEncodeGolden(t *testing.T) {
 	for _, g := range goldenRecords {
 		if got := string(g.r.encode()); got != g.text {

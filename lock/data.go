@@ -13,9 +13,10 @@ import (
 type content struct {
 	data       []byte
 	attributes map[string]string
+	edition    uint64 // how often the lease has called SetData or SetAttributes
 }
 
-func contentOf(r *record) content { return content{r.Data, r.Attributes} }
+func contentOf(r *record) content { return content{data: r.Data, attributes: r.Attributes} }
 
 // The room that content must leave in a record, in bytes.
 const (
@@ -29,6 +30,7 @@ const (
 // nobody could acquire the lock to shrink it. The limit is unknown, so a write that grows the content
 // is padded with spaces. If the store accepts it, there is room.
 func (c content) store(r *record) {
+	r.edition = c.edition
 	if bytes.Equal(c.data, r.Data) && maps.Equal(c.attributes, r.Attributes) {
 		return
 	}
@@ -50,7 +52,7 @@ func (l *Lease) SetData(data []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.content.data = slices.Clone(data)
-	l.edited = true
+	l.content.edition++
 }
 
 // SetAttributes sets the attributes of the lock. They are stored like the data of SetData.
@@ -59,41 +61,36 @@ func (l *Lease) SetAttributes(attributes map[string]string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.content.attributes = maps.Clone(attributes)
-	l.edited = true
+	l.content.edition++
 }
 
 // Data returns the data of the lock, as of the grant or the last SetData.
 func (l *Lease) Data() []byte {
-	c, _ := l.currentContent()
-	return slices.Clone(c.data)
+	return slices.Clone(l.currentContent().data)
 }
 
 // Attributes returns the attributes of the lock, as of the grant or the last SetAttributes.
 func (l *Lease) Attributes() map[string]string {
-	c, _ := l.currentContent()
-	return maps.Clone(c.attributes)
+	return maps.Clone(l.currentContent().attributes)
 }
 
-func (l *Lease) currentContent() (c content, edited bool) {
+func (l *Lease) currentContent() content {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.content, l.edited
+	return l.content
 }
 
 // withContent calls write, which renews or releases the lease, with an edit that stores its content.
 // If the store refuses that, it calls write again without, so that bad data does not cost the lease.
 // dataErr then says that the content was not stored.
 func (l *Lease) withContent(ctx context.Context, write func(edit func(*record)) error) (err, dataErr error) {
-	if _, edited := l.currentContent(); !edited {
+	if l.currentContent().edition == 0 {
 		return write(noEdit), nil
 	}
 	if l.o.mode == Shared {
 		return write(noEdit), fmt.Errorf("%w: a reader cannot store data", ErrRefused)
 	}
-	err = write(func(r *record) {
-		c, _ := l.currentContent()
-		c.store(r)
-	})
+	err = write(func(r *record) { l.currentContent().store(r) })
 	if isFreed(err) || errors.Is(err, ErrReleased) || ctx.Err() != nil {
 		return err, nil
 	}

@@ -24,7 +24,6 @@ type Lease struct {
 
 	mu       sync.Mutex // never held over a Store or Runtime call
 	content  content    // as it is to be stored
-	edited   bool       // SetData or SetAttributes was called
 	ended    error      // why the lease has ended, or nil
 	renewErr error      // of the last renewal, or of a health check that has not passed
 	freed    bool       // the result of Release is final

@@ -382,6 +382,55 @@ func TestRenewIsNotStarvedByHeartbeat(t *testing.T) {
 	})
 }
 
+// The holder counts its progress in the data, so every write is out of date before it is confirmed.
+func TestRenewIsNotStarvedByNewerData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, cfg := newStore(memory.New()), config("a")
+		cfg.RenewEvery = 500 * ms
+		c := newClient(t, s, cfg)
+		l := mustAcquire(t, c, "k")
+		s.always(slow)
+		time.Sleep(750 * ms)
+		ctx, cancel := context.WithTimeout(t.Context(), validFor)
+		defer cancel()
+		l.SetData([]byte{1})
+		go func() {
+			for step := byte(2); ctx.Err() == nil; step++ {
+				time.Sleep(70 * ms)
+				l.SetData([]byte{step})
+			}
+		}()
+		if err := l.Renew(ctx); err != nil {
+			t.Error(err)
+		}
+		if got := inspect(t, c).Data; len(got) != 1 {
+			t.Errorf("the stored data is %v", got)
+		}
+		cancel()
+		time.Sleep(time.Second)
+	})
+}
+
+// A renewal that began before SetData is sent again after it, without the data.
+func TestRenewIsNotConfirmedByWriteWithoutItsData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		l := mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
+		a.store.always(slow)
+		for range 2 { // the second conflicts with the first, and is sent again
+			go func() { _ = l.Renew(t.Context()) }()
+			time.Sleep(100 * ms)
+		}
+		l.SetData([]byte("new"))
+		if err := l.Renew(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := inspect(t, a.Client).Data; string(got) != "new" {
+			t.Errorf("the stored data is %q", got)
+		}
+	})
+}
+
 func TestReleaseEndsRenewInProgress(t *testing.T) {
 	for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared} {
 		synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,7 @@ func (a *call) enterAsWriter(ctx context.Context) (*hold, grant, error) {
 		r.Readers = nil
 		r.ReadToken = 0
 		if a.o.data != nil {
-			content{*a.o.data, r.Attributes}.store(r)
+			content{data: *a.o.data, attributes: r.Attributes}.store(r)
 		}
 	}
 	err := a.inTurn(ctx, func(c claim, _ []string) error {
