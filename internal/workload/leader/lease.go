@@ -154,22 +154,28 @@ type writtenLeases map[string]wire.Request
 // unchangedBy reports whether q is a write that has left a Lease as it was. The API server acknowledges
 // such a write, but keeps the version, so the other replicas see no renewal. client-go sends one when it
 // repeats a renewal whose reply was late. left is then what remains of the lease that the earlier write
-// took, or 0 if nothing is known to remain. unchangedBy updates w, so it must be called in the order of the log.
+// took, or 0 if that is unknown. For a lease that has ended it is the least positive duration, because the
+// checker would allow a whole new ttl after a request that states none.
+//
+// unchangedBy updates w, so it must be called in the order of the log.
 func (w writtenLeases) unchangedBy(q wire.Request) (left time.Duration, unchanged bool) {
 	lease := leaseWrite.FindStringSubmatch(q.Text)
 	if lease == nil || q.Outcome() == wire.Refused {
 		return 0, false
 	}
 	earlier := w[lease[1]]
-	switch version := leaseVersion.FindString(q.Reply); {
-	case version == "" || q.Deletes != nil:
-	case version == leaseVersion.FindString(earlier.Reply):
-		return max(0, earlier.Delivered+earlier.Lease-q.Delivered), true
-	case version == leaseVersion.FindString(q.Text): // the log lacks the reply to the earlier write
+	version := leaseVersion.FindString(q.Reply)
+	earlierVersion := leaseVersion.FindString(earlier.Reply) // empty if the log lacks that reply
+	kept := version == earlierVersion || version == leaseVersion.FindString(q.Text)
+	if version == "" || q.Deletes != nil || !kept {
+		w[lease[1]] = q
+		return 0, false
+	}
+	writtenByOthers := earlierVersion != "" && earlierVersion != version // by a client that is not in the log
+	if earlier.Lease == 0 || writtenByOthers {
 		return 0, true
 	}
-	w[lease[1]] = q
-	return 0, false
+	return max(time.Nanosecond, earlier.Delivered+earlier.Lease-q.Delivered), true
 }
 
 // leaseName returns the name under which a Kubernetes Lease appears in the history. If the real name

@@ -234,6 +234,27 @@ func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
 	}
 }
 
+// A lease of 10 is taken at time 1, and written again without a change.
+func TestUnchangedLeaseKeepsItsEnd(t *testing.T) {
+	for _, c := range []struct {
+		name, firstReply string
+		at, want         time.Duration // when the second write arrives, and the ttl of its request
+	}{
+		{"the reply to the first write is missing", "", 4, 7},
+		{"the lease has ended", "201 Created version 7 holder=a", 20, time.Nanosecond},
+	} {
+		w := converse("tick")
+		w.SetLock(regexp.MustCompile("job"))
+		events := w.leaseEvents(nil, []wire.Request{
+			{Delivered: 1, Lease: 10, Text: "create leases job holder=a", Reply: c.firstReply},
+			{Delivered: c.at, Lease: 10, Text: "update leases job if version 7 holder=a", Reply: "200 OK version 7 holder=a"},
+		})
+		if last := events[len(events)-1]; last.Op != history.OpRequest || last.TTL != c.want {
+			t.Errorf("%s: the last event is %v with a ttl of %v, want a request with %v", c.name, last.Op, last.TTL, c.want)
+		}
+	}
+}
+
 func TestLateGrants(t *testing.T) {
 	const s = time.Second
 	work := func(at time.Duration) history.Event { return history.Event{At: int64(at), Op: history.OpWork} }
