@@ -105,6 +105,14 @@ func TestWork(t *testing.T) {
 		{name: "past its declared lease", declared: true, history: "0 request 1; 0 work 1 4.5; 0 cut 2 9", want: "c0 late-work violation"},
 		{name: "within its declared lease", declared: true, history: "0 request 1; 0 work 1 4; 0 cut 2 9"},
 		{name: "past its declared lease in a pause", declared: true, history: "0 request 1; 0 work 1 2; 0 pause 2 7; 0 work 7.05", want: "c0 stale-holder limitation"},
+		{
+			name: "a pause when little of the lease is left", declared: true, want: "c0 stale-holder limitation",
+			history: "0 request 1 3; 0 request 3.4 0.6; 0 work 1 3.5; 0 pause 3.5 9; 0 work 9.05",
+		},
+		{
+			name: "a takeover before that little has passed", declared: true, want: "c0 late-work violation",
+			history: "0 request 1 3; 0 request 3.4 0.6; 0 work 1 3.5; 0 pause 3.5 9; 1 work 3.8 12; 0 request 9; 0 work 9.05",
+		},
 		{name: "no lease is declared", history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
 		{name: "after its release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "c0 late-work violation"},
 		{name: "released and acquired again", history: "0 request 1 3; 0 work 1 2; 0 claim 2; 0 request 2.01 3; 0 work 2.1 3"},

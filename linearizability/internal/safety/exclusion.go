@@ -368,7 +368,11 @@ func leaseLastsUntil(p *timeline.Pass, client int, stopped time.Duration) time.D
 	if q.Op != history.OpRequest || !leaderRenews(p) {
 		return 0
 	}
-	return q.Time() + limits.LeastLeaseLeft(p.TTL)
+	left := limits.LeastLeaseLeft(p.TTL)
+	if q.TTL > 0 { // the request may state less, as one does that has not renewed the lease
+		left = min(left, limits.ShortestFixedLease(q.TTL))
+	}
+	return q.Time() + left
 }
 
 // stopsInTime reports whether a replica that was kept from running until the time "resumed" stopped
