@@ -170,13 +170,14 @@ func (h *hold) whileHeld(ctx context.Context) (held context.Context, stop func()
 var errRenewed = errors.New("another renewal has done the work")
 
 // renew extends the lease, and stores the changes that edit makes. It tries until the lease ends.
+// If other renewals run at the same time, edit must set record.edition, or its changes may be skipped.
 func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 	ctx, stop := h.whileHeld(ctx)
 	defer stop()
 	began := h.t.rt.Now()
 	first, _ := h.latest()
 	wanted := first.clone()
-	edit(wanted)
+	edit(wanted) // only to learn the edition that this call must store
 	written, err := h.t.update(ctx, h.key, first, func(v *view) (*record, error) {
 		// A conflict alone does not mean that the lease is lost. The other write may have been
 		// this holder's own.
@@ -187,7 +188,7 @@ func (h *hold) renew(ctx context.Context, edit func(*record)) error {
 			return nil, context.Cause(h.ctx)
 		}
 		// On a slow network the heartbeat writes without a pause, and would win every time.
-		// Its write counts for this renewal if it is as recent, and so is its content.
+		// So its write counts if it was sent after this call began, with content at least as new.
 		if last, _ := h.latest(); last.sentAt > began && last.edition >= wanted.edition {
 			return nil, errRenewed
 		}

@@ -40,9 +40,9 @@ type record struct {
 
 	unknown map[string]json.RawMessage // fields of a later release, which every write preserves
 
-	// These belong to one write, and are not read back from the store. See content.store.
-	padding int    // the number of spaces that follow the JSON
-	edition uint64 // that of the holder's content in this write, or 0
+	// These belong to one write, and are not read back from the store.
+	padding int    // the number of spaces that follow the JSON; see content.store
+	edition uint64 // the content.edition that this write stores, or 0 if it leaves the content as it is
 }
 
 // knownFields are the JSON names in a record.

@@ -13,7 +13,7 @@ import (
 type content struct {
 	data       []byte
 	attributes map[string]string
-	edition    uint64 // how often the lease has called SetData or SetAttributes
+	edition    uint64 // the number of calls of SetData and SetAttributes on the lease
 }
 
 func contentOf(r *record) content { return content{data: r.Data, attributes: r.Attributes} }

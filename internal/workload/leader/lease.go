@@ -166,6 +166,7 @@ func (w writtenLeases) unchangedBy(q wire.Request) (left time.Duration, unchange
 	earlier := w[lease[1]]
 	version := leaseVersion.FindString(q.Reply)
 	earlierVersion := leaseVersion.FindString(earlier.Reply) // empty if the log lacks that reply
+	// The version is kept if the earlier write got the same one, or if q was conditional on it.
 	kept := version == earlierVersion || version == leaseVersion.FindString(q.Text)
 	if version == "" || q.Deletes != nil || !kept {
 		w[lease[1]] = q
