@@ -2,16 +2,19 @@
 """Reproduces findings without locksim: confirm.py CASE...
 
 A case runs without its fault, as a control, and then with it.
-Use the Python of a virtual environment that has the queue's requirements.txt.
-REDIS_URL names a scratch server without TLS, whose database is ERASED. Clock cases need libfaketime.
+For a queue in Python, use a virtual environment that has its requirements.txt. Asynq needs Go.
+REDIS_URL names a scratch server without TLS, whose database is ERASED. Clock cases in Python need libfaketime.
 """
 import glob
+import json
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from contextlib import ExitStack, suppress
@@ -21,7 +24,9 @@ from urllib.parse import urlsplit
 HERE = Path(__file__).resolve().parent
 TIMEOUT = 40  # seconds, many times each lease
 FLUSH = 'redis-cli -u "$REDIS_URL" flushdb'
+ASYNQ = f"GOWORK=off go run -C {shlex.quote(str(HERE / 'asynq'))} ."
 QUEUES = {  # the server's variable, and the commands for setup, load and work
+    "asynq": ("REDIS_URL", FLUSH, f"{ASYNQ} load", f"{ASYNQ} work"),
     "celery": ("REDIS_URL", FLUSH, "python3 -m tasks",
                "celery -q -A tasks worker -n w$$ -c 1 --without-mingle --without-gossip --without-heartbeat"),
     "dramatiq": ("REDIS_URL", FLUSH, "python3 -m tasks", "dramatiq tasks --processes 1 --threads 1"),
@@ -127,11 +132,28 @@ def stalls(run, *fault):
     return alive and not more, f"the worker began {more} more tasks and {'is alive' if alive else 'exited'}"
 
 
-def repeats(run, offset):
+def libfaketime(run, offset):
+    """Returns the environment in which a program's wall clock is wrong by offset, such as "+10" for 10 s ahead."""
     libraries = glob.glob("/usr/lib*/faketime/libfaketimeMT.so.1") + glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
     if not libraries:
         sys.exit("not reproduced: libfaketime is missing")
-    run.worker(LD_PRELOAD=libraries[0], FAKETIME=offset if run.faulty else "+0")
+    return {"LD_PRELOAD": libraries[0], "FAKETIME": offset}
+
+
+def go_overlay(run, offset):
+    """Does the same for `go run`. Go programs ignore libfaketime, so the offset is compiled into time.Now."""
+    original = Path(subprocess.check_output(["go", "env", "GOROOT"], text=True).strip(), "src/time/time.go")
+    source, reading = original.read_text(), "sec, nsec, mono := runtimeNow()\n"
+    if reading not in source:
+        sys.exit("not reproduced: this version of Go reads the clock in another way")
+    folder = Path(run.enter_context(tempfile.TemporaryDirectory()))
+    (folder / "time.go").write_text(source.replace(reading, f"{reading}sec += {offset}\n"))
+    (folder / "overlay.json").write_text(json.dumps({"Replace": {str(original): str(folder / "time.go")}}))
+    return {"GOFLAGS": f"-overlay={folder / 'overlay.json'}"}
+
+
+def repeats(run, offset, wrong_clock=libfaketime):
+    run.worker(**wrong_clock(run, offset if run.faulty else "+0"))
     for _ in range(2):  # A worker that is mostly idle may never have a task when the other looks for expired leases.
         run.callback(Process(run.load.args, run.env).kill)
     wait(lambda: len(begun := run.ids("begin")) > len(set(begun)), 3 * TIMEOUT)
@@ -142,6 +164,7 @@ def repeats(run, offset):
 
 BRPOP_REPLY = rb'^\*2\r\n\$6\r\ncelery\r\n.*"body"'
 CASES = {  # the queue, the check, and its fault
+    "asynq-clock": ("asynq", repeats, "+90", go_overlay),
     "celery-ack-reset": ("celery", stalls, rb"ZREM.*HDEL"),
     "celery-ack-timeout": ("celery", stalls, rb"ZREM.*HDEL", lambda run: time.sleep(10)),
     "celery-claim-reset": ("celery", loses, BRPOP_REPLY),

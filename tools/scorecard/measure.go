@@ -249,5 +249,9 @@ func (w *workspace) installQueue(ctx context.Context, l lock, script string) ([]
 		classPath, err := os.ReadFile(filepath.Join(dir, "classpath"))
 		return []string{"java", "-cp", string(classPath)}, err
 	}
-	return []string{filepath.Join(dir, "bin", "python3")}, nil
+	python := filepath.Join(dir, "bin", "python3")
+	if _, err := os.Stat(python); err != nil { // the queue is in another language, and has no virtual environment
+		python = "python3"
+	}
+	return []string{python}, nil
 }

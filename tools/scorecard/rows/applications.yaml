@@ -146,12 +146,12 @@
         requests must still succeed, and a standby does not always take over within those 2 s. The source of client-go
         v0.38.0 has the same order; pull request 139991 proposes to change it.
       report: kube-scheduler-late-stop.md
-    - title: An old leader that is terminated clears its successor's Lease
+    - title: After a pause, an old leader that stops clears its successor's Lease
       findings: [lock/any/overwrite]
       cause: >-
         client-go's `release` decides by the record that it last observed, and then overwrites the one that it has just
-        read. It takes a SIGTERM during a pause of more than 15 s. Any standby can then acquire the Lease while the
-        successor still leads.
+        read. It takes a pause of more than 15 s, during which the leader gets SIGTERM, as in the script, or a renewal
+        times out, as in the probe. Any standby can then acquire the Lease while the successor still leads.
       script: stale_release.py
       status: fixed
       source: https://pkg.go.dev/k8s.io/client-go@v0.38.0/tools/leaderelection
@@ -165,9 +165,7 @@
   library: {adapter: kube-controller-manager, registry: program, backend: kubernetes}
   version: {number: 1.34.3}
   application: kube-controller-manager
-  usage: >-
-    With its default lease and one controller, while replica sets are created. In the run of 2027-01-03, the finding
-    without a script blames the wrong replica, by a mistake of Lockproof that is fixed: the lease had expired.
+  usage: With its default lease and one controller, while replica sets are created.
   docs: https://kubernetes.io/docs/reference/command-line-tools-reference/kube-controller-manager/
   bugs:
     - title: After a pause, the old leader works for 10 s although it has seen its successor
@@ -183,6 +181,19 @@
         Only in general: client-go's election "does not guarantee that only one client is acting as a leader". It takes
         a pause of more than 15 s. client-go v0.38.0 stops at once only with its new option `Recovery`.
       report: kubernetes-paused-leader.md
+    - title: After a lost reply, a leader that cannot renew works for 2 s after its lease
+      findings: [leader/late/late-work]
+      cause: >-
+        client-go repeats a renewal that has timed out with the same `renewTime`. That leaves the Lease unchanged, so the
+        standbys count its 15 s from the first write, and the leader counts its 12 s from the second, which is 5 s later.
+      script: late_reply.py
+      status: documented
+      source: https://pkg.go.dev/k8s.io/client-go@v0.34.3/tools/leaderelection
+      note: >-
+        Only in general: client-go's election "does not guarantee that only one client is acting as a leader". It takes
+        two faults in a row, and the leader's other requests must still succeed. The source of client-go v0.37.4 repeats
+        the write in the same way.
+      report: kube-controller-manager-late-reply.md
 
 - id: redbeat
   title: RedBeat

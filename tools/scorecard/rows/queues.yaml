@@ -28,6 +28,19 @@
   application: asynq
   queue: true
   usage: A task queue for Go, tested for delivery at least once.
+  bugs:
+    - title: Clock skew of over a minute between workers repeats tasks
+      findings: [task/clock/ran-twice]
+      cause: >-
+        A worker computes the end of a task's lease of 30 s from its own clock. Another worker retries the task if that
+        end is 30 s in the past by its clock.
+      script: confirm.py asynq-clock
+      status: documented
+      source: https://github.com/hibiken/asynq/blob/v0.26.0/recoverer.go
+      note: >-
+        A comment there says that the 30 s allow for a "certain amount of clock skew". The README promises "at least one
+        execution" of a task, and does not mention clocks.
+      report: asynq-clock-skew.md
 
 - id: bullmq
   title: BullMQ
