@@ -130,6 +130,7 @@ func TestWork(t *testing.T) {
 		{name: "a clock that is slightly wrong", declared: true, history: "0 work 1 4; 0 store-clock 2 0.001; 1 work 2.5 9", want: "c0 late-work violation"},
 		{name: "a clock that is very wrong", declared: true, history: "0 work 1 4; 0 store-clock 2 6; 1 work 2.5 9", want: "c0 late-work limitation"},
 		{name: "an early takeover", declared: true, history: "0 request 1; 0 work 1 1.2; 0 killed 1.25; 1 work 1.5 3", want: "c1 short-lease violation"},
+		{name: "a stated lease that is shorter than declared", declared: true, history: "0 request 1 0.4; 0 work 1 1.2; 0 killed 1.25; 1 work 1.5 3", want: "c1 short-lease violation"},
 		{name: "a takeover after a late renewal", declared: true, history: "0 request 1; 0 request 2.9; 0 work 1 2.9; 0 killed 2.95; 1 work 4 5"},
 		{name: "a takeover after a release", declared: true, history: "0 request 1; 0 work 1 1.2; 0 claim 1.21; 0 killed 1.25; 1 work 1.5 3"},
 		{name: "a takeover after a lost write", declared: true, history: "0 request 1; 0 work 1 1.2; 0 lost-write 1.1 1.2; 0 killed 1.25; 1 work 1.5 3"},

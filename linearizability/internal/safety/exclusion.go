@@ -352,7 +352,12 @@ func lapseInPause(p *timeline.Pass, h *index.Hold, pause index.Span) time.Durati
 	if p.Contract.Lease != history.Renewed {
 		return pause.From
 	}
-	return max(p.ReplicaLapse(h.Client, pause, h.From), leaseLastsUntil(p, h.Client, pause.From))
+	lasts := leaseLastsUntil(p, h.Client, pause.From)
+	// The last request may state that less of the lease is left, for example if it has renewed nothing.
+	if q := p.LastRequest(h.Client, pause.From); q.TTL > 0 {
+		lasts = min(lasts, q.Time()+limits.ShortestFixedLease(q.TTL))
+	}
+	return max(p.ReplicaLapse(h.Client, pause, h.From), lasts)
 }
 
 // leaderRenews reports whether the subject is a service whose leader was seen to keep renewing a lease
@@ -368,11 +373,7 @@ func leaseLastsUntil(p *timeline.Pass, client int, stopped time.Duration) time.D
 	if q.Op != history.OpRequest || !leaderRenews(p) {
 		return 0
 	}
-	left := limits.LeastLeaseLeft(p.TTL)
-	if q.TTL > 0 { // the request may state less, as one does that has not renewed the lease
-		left = min(left, limits.ShortestFixedLease(q.TTL))
-	}
-	return q.Time() + left
+	return q.Time() + limits.LeastLeaseLeft(p.TTL)
 }
 
 // stopsInTime reports whether a replica that was kept from running until the time "resumed" stopped
