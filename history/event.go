@@ -116,6 +116,9 @@ type Options struct {
 	// Acknowledges, on an OpRequest, means that the replica has now successfully reported Task to the
 	// server as done.
 	Acknowledges bool `json:"acknowledges,omitzero"`
+	// NoRenewal, on an OpRequest, means that the request is known to have neither taken nor renewed a
+	// lease, as a read of a Kubernetes Lease is. Such a request has no TTL.
+	NoRenewal bool `json:"no_renewal,omitzero"`
 }
 
 // Failure is what is known about a call that did not succeed.
@@ -218,6 +221,7 @@ func (e *Event) misplacedField() string {
 	check("task", e.Task != "", e.needsTask())
 	check("claims", e.Claims, e.Op == OpRequest)
 	check("acknowledges", e.Acknowledges, e.Op == OpRequest && !e.Claims)
+	check("no_renewal", e.NoRenewal, e.Op == OpRequest && e.TTL == 0)
 	check("delay", e.Delay != 0, e.Op == OpWork)
 	check("value", e.Value != 0, e.is(anyPhase, OpRead, OpWrite, OpLoad, OpStore))
 	check("not_before", e.NotBefore != 0, e.is(okOnly, OpAcquire, OpRenew, OpAsk) || e.Op == OpLost)

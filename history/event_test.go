@@ -71,6 +71,8 @@ func TestValidateOptionalFields(t *testing.T) {
 		"Task=t1 Acknowledges":        "request",
 		"Task=t1 Claims Acknowledges": "",
 		"Delay=1":                     "work",
+		"NoRenewal":                   "request",
+		"NoRenewal TTL=1":             "",
 		"NotBefore=1":                 "acquire ok,renew ok,ask,lost",
 		"NotAfter=1":                  "acquire info,renew info,release info",
 		"LeaseFrom=1":                 "acquire ok",

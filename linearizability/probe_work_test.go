@@ -59,6 +59,9 @@ func workHistory(t *testing.T, text string) (h history.Events, stalls []history.
 			add(history.OpExit, map[string]history.Phase{"exit": history.OK, "fails": history.Fail, "killed": history.Info}[op], from, 0)
 		case "request":
 			add(history.OpRequest, history.Info, from, to)
+		case "read":
+			e.NoRenewal = true
+			add(history.OpRequest, history.Info, from, 0)
 		case "claim", "maybe":
 			add(history.OpClaim, map[string]history.Phase{"claim": history.OK, "maybe": history.Info}[op], from, to)
 		case "stall":
@@ -112,6 +115,19 @@ func TestWork(t *testing.T) {
 		{
 			name: "a takeover before that little has passed", declared: true, want: "c0 late-work violation",
 			history: "0 request 1 3; 0 request 3.4 0.6; 0 work 1 3.5; 0 pause 3.5 9; 1 work 3.8 12; 0 request 9; 0 work 9.05",
+		},
+		{name: "a read renews nothing", declared: true, history: "0 request 1 3; 0 read 3.9; 0 work 1 6.5", want: "c0 late-work violation"},
+		{name: "a read within the lease", declared: true, history: "0 request 1 3; 0 read 2; 0 work 1 3.9"},
+		{name: "a write after a read", declared: true, history: "0 request 1 3; 0 read 3.8; 0 request 3.9 3; 0 work 1 6.5"},
+		{name: "nothing but reads", declared: true, history: "0 read 1; 0 read 3.9; 0 work 1 6.5", want: "c0 late-work violation"},
+		{name: "a read after a release", declared: true, history: "0 request 1 3; 0 claim 2; 0 read 2.01; 0 work 1 1.9; 0 work 2.5", want: "c0 late-work violation"},
+		{
+			name: "a pause after a read", declared: true, want: "c0 stale-holder limitation",
+			history: "0 request 1 3; 0 read 3.4; 0 work 1 3.5; 0 pause 3.5 9; 1 work 4.05 12; 0 read 9; 0 work 9.05",
+		},
+		{
+			name: "a takeover before the lease of a paused reader has ended", declared: true, want: "c0 late-work violation, c0 stale-holder limitation",
+			history: "0 request 1 3; 0 read 3.4; 0 work 1 3.5; 0 pause 3.5 9; 1 work 3.6 12; 0 read 9; 0 work 9.05",
 		},
 		{name: "no lease is declared", history: "0 request 1; 0 work 1 4.5; 0 cut 2 9"},
 		{name: "after its release", history: "0 request 1 3; 0 work 1 2.5; 0 request 2; 0 claim 2", want: "c0 late-work violation"},

@@ -43,16 +43,16 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		held:       map[process][]wire.Hold{},
 	}
 	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
-	written := writtenLeases{}
+	versions := leaseVersions{}
 	for _, q := range requests {
 		if q.Delivered == 0 {
 			continue
 		}
-		left, unchanged := written.unchangedBy(q)
-		if unchanged {
-			q.Lease = left
-		}
 		request := c.requestEvent(q)
+		if versions.unchangedBy(q) {
+			request.NoRenewal = true
+			request.TTL = 0
+		}
 		// Record every request that matches the lock's pattern, even a unit of work, because one request
 		// may both do work and renew the lease. (That is why c.IsLockRequest, which is false for
 		// work, is not used.) Skip only background requests, such as pings, which maintain a
@@ -83,7 +83,7 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				claim.TTL = grant.Lease
 				events = append(events, claim)
 			}
-		case lease != nil && recorded && outcome != wire.Refused && !unchanged:
+		case lease != nil && recorded && outcome != wire.Refused && !request.NoRenewal:
 			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
 			// q states none, as a patch may, the previous duration still holds.
 			if q.Deletes == nil {
@@ -145,38 +145,39 @@ func (c *classifier) lateGrants(p *history.Params, h history.Events, requests []
 // leaseWrite matches a request that writes a Kubernetes Lease, and captures the name of the Lease.
 var leaseWrite = regexp.MustCompile(`^(?:create|update|patch|delete) leases (\S+)`)
 
+// leaseRead matches a request that reads Kubernetes Leases.
+var leaseRead = regexp.MustCompile(`^(?:get|list|watch) leases\b`)
+
+// leaseRejection matches the replies with which the API server rejects a write before it applies it.
+// After another error, such as Timeout, the write may have been applied.
+var leaseRejection = regexp.MustCompile(`^error (?:Conflict|AlreadyExists|NotFound|Invalid|Forbidden|Unauthorized|TooManyRequests)$`)
+
 // leaseVersion matches the resource version in the text of a request for a Lease, or in its reply.
 var leaseVersion = regexp.MustCompile(` version \S+`)
 
-// writtenLeases has the latest write of each Kubernetes Lease that may have changed it.
-type writtenLeases map[string]wire.Request
+// leaseVersions has, for each Kubernetes Lease, the version that its latest write got. That is empty if
+// the log lacks the reply.
+type leaseVersions map[string]string
 
-// unchangedBy reports whether q is a write that has left a Lease as it was. The API server acknowledges
-// such a write, but keeps the version, so the other replicas see no renewal. client-go sends one when it
-// repeats a renewal whose reply was late. left is then what remains of the lease that the earlier write
-// took, or 0 if that is unknown. For a lease that has ended it is the least positive duration, because the
-// checker would allow a whole new ttl after a request that states none.
+// unchangedBy reports whether q is a request for a Lease that is known to have left it as it was. That
+// is so for a read, for a write that was rejected, and for a write of the contents that the Lease
+// already has. The API server acknowledges the last, but keeps the version, so the other replicas see no
+// renewal. client-go sends such a write when it repeats a renewal whose reply was late.
 //
-// unchangedBy updates w, so it must be called in the order of the log.
-func (w writtenLeases) unchangedBy(q wire.Request) (left time.Duration, unchanged bool) {
+// unchangedBy updates v, so it must be called in the order of the log.
+func (v leaseVersions) unchangedBy(q wire.Request) bool {
 	lease := leaseWrite.FindStringSubmatch(q.Text)
-	if lease == nil || q.Outcome() == wire.Refused {
-		return 0, false
+	if lease == nil {
+		return leaseRead.MatchString(q.Text)
 	}
-	earlier := w[lease[1]]
+	if leaseRejection.MatchString(q.Reply) {
+		return true
+	}
 	version := leaseVersion.FindString(q.Reply)
-	earlierVersion := leaseVersion.FindString(earlier.Reply) // empty if the log lacks that reply
 	// The version is kept if the earlier write got the same one, or if q was conditional on it.
-	kept := version == earlierVersion || version == leaseVersion.FindString(q.Text)
-	if version == "" || q.Deletes != nil || !kept {
-		w[lease[1]] = q
-		return 0, false
-	}
-	writtenByOthers := earlierVersion != "" && earlierVersion != version // by a client that is not in the log
-	if earlier.Lease == 0 || writtenByOthers {
-		return 0, true
-	}
-	return max(time.Nanosecond, earlier.Delivered+earlier.Lease-q.Delivered), true
+	kept := version == v[lease[1]] || version == leaseVersion.FindString(q.Text)
+	v[lease[1]] = version
+	return version != "" && q.Deletes == nil && kept
 }
 
 // leaseName returns the name under which a Kubernetes Lease appears in the history. If the real name

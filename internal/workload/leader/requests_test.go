@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -203,54 +204,44 @@ func TestRefusedRequestStatesNoLease(t *testing.T) {
 	}
 }
 
-// A lease of 10 is taken at time 1, and written again at time 4.
+// A lease of 10 is taken at time 1, and another request for the Lease arrives at time 4.
 func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
+	const created = "201 Created version 7 holder=a"
+	const update = "update leases job if version 7 holder=a"
 	for _, c := range []struct {
-		text, reply    string
-		request, claim time.Duration // the ttls of the events
+		firstReply, text, reply string
+		want                    string // the events at time 4
 	}{
-		{"update leases job if version 7 holder=a", "200 OK version 70 holder=a", 10, 10},
-		{"update leases job if version 7 holder=a", "200 OK version 7 holder=a", 7, 0},
-		{"update leases job if version 8 holder=a", "200 OK version 8 holder=a", 0, 0},
-		{"update leases job if version 7 holder=a", "", 10, 10}, // it may have been renewed
-		{"patch leases job holder=a", "200 OK version 8 holder=a", 10, 10},
-		{"patch leases job holder=a", "200 OK version 7 holder=a", 7, 0},
-	} {
-		w := converse("tick")
-		w.SetLock(regexp.MustCompile("job"))
-		events := w.leaseEvents(nil, []wire.Request{
-			{Delivered: 1, Lease: 10, Text: "create leases job holder=a", Reply: "201 Created version 7 holder=a"},
-			{Delivered: 4, Lease: 10, Text: c.text, Reply: c.reply},
-		})
-		got := map[history.Op]time.Duration{}
-		for _, e := range events {
-			if e.At == 4 {
-				got[e.Op] = e.TTL
-			}
-		}
-		if got[history.OpRequest] != c.request || got[history.OpClaim] != c.claim {
-			t.Errorf("%s -> %s: got %v, want a request with %v and a claim with %v", c.text, c.reply, got, c.request, c.claim)
-		}
-	}
-}
-
-// A lease of 10 is taken at time 1, and written again without a change.
-func TestUnchangedLeaseKeepsItsEnd(t *testing.T) {
-	for _, c := range []struct {
-		name, firstReply string
-		at, want         time.Duration // when the second write arrives, and the ttl of its request
-	}{
-		{"the reply to the first write is missing", "", 4, 7},
-		{"the lease has ended", "201 Created version 7 holder=a", 20, time.Nanosecond},
+		{created, update, "200 OK version 70 holder=a", "request 10ns, claim 10ns"},
+		{created, update, "", "request 10ns, claim 10ns"}, // it may have been renewed
+		{created, update, "error Timeout", "request 0s"},
+		{created, update, "error Conflict", "no renewal"},
+		{created, update, "200 OK version 7 holder=a", "no renewal"},
+		{"", update, "200 OK version 7 holder=a", "no renewal"},
+		{created, "update leases job if version 8 holder=a", "200 OK version 8 holder=a", "no renewal"},
+		{created, "patch leases job holder=a", "200 OK version 8 holder=a", "request 10ns, claim 10ns"},
+		{created, "patch leases job holder=a", "200 OK version 7 holder=a", "no renewal"},
+		{created, "get leases job", "200 OK version 7 holder=a", "no renewal"},
+		{created, "get leases job", "", "no renewal"},
 	} {
 		w := converse("tick")
 		w.SetLock(regexp.MustCompile("job"))
 		events := w.leaseEvents(nil, []wire.Request{
 			{Delivered: 1, Lease: 10, Text: "create leases job holder=a", Reply: c.firstReply},
-			{Delivered: c.at, Lease: 10, Text: "update leases job if version 7 holder=a", Reply: "200 OK version 7 holder=a"},
+			{Delivered: 4, Lease: 10, Text: c.text, Reply: c.reply},
 		})
-		if last := events[len(events)-1]; last.Op != history.OpRequest || last.TTL != c.want {
-			t.Errorf("%s: the last event is %v with a ttl of %v, want a request with %v", c.name, last.Op, last.TTL, c.want)
+		var got []string
+		for _, e := range events {
+			switch {
+			case e.At != 4:
+			case e.NoRenewal && e.TTL == 0:
+				got = append(got, "no renewal")
+			default:
+				got = append(got, e.Op.String()+" "+e.TTL.String())
+			}
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("%s -> %s: got %q, want %s", c.text, c.reply, got, c.want)
 		}
 	}
 }

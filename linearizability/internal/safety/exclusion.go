@@ -352,12 +352,11 @@ func lapseInPause(p *timeline.Pass, h *index.Hold, pause index.Span) time.Durati
 	if p.Contract.Lease != history.Renewed {
 		return pause.From
 	}
-	lasts := leaseLastsUntil(p, h.Client, pause.From)
-	// The last request may state that less of the lease is left, for example if it has renewed nothing.
-	if q := p.LastRequest(h.Client, pause.From); q.TTL > 0 {
-		lasts = min(lasts, q.Time()+limits.ShortestFixedLease(q.TTL))
+	lapse := p.ReplicaLapse(h.Client, pause, h.From)
+	if p.LastPossibleRenewal(h.Client, pause.From).TTL > 0 {
+		return lapse // ReplicaLapse has counted the lease that the request states
 	}
-	return max(p.ReplicaLapse(h.Client, pause, h.From), lasts)
+	return max(lapse, leaseLastsUntil(p, h.Client, pause.From))
 }
 
 // leaderRenews reports whether the subject is a service whose leader was seen to keep renewing a lease
@@ -369,7 +368,7 @@ func leaderRenews(p *timeline.Pass) bool {
 // leaseLastsUntil returns the time until which the lease of a leader lasts at least, if the leader
 // was undisturbed until the given time and then stopped renewing. It returns 0 if that is unknown.
 func leaseLastsUntil(p *timeline.Pass, client int, stopped time.Duration) time.Duration {
-	q := p.LastRequest(client, stopped)
+	q := p.LastPossibleRenewal(client, stopped)
 	if q.Op != history.OpRequest || !leaderRenews(p) {
 		return 0
 	}

@@ -230,13 +230,13 @@ func reportLateWork(p *timeline.Pass, h *index.Hold) {
 }
 
 // leaseEnd returns the time by which a replica's lease must have ended, or Never if that is
-// unknown. It judges by the replica's last request up to the given time, because a lease cannot be
-// renewed without a request. The second result describes how the lease ended, for use in a message.
+// unknown. It judges by the last request up to the given time that may have renewed the lease. The
+// second result describes how the lease ended, for use in a message.
 func leaseEnd(p *timeline.Pass, client int, at time.Duration) (end time.Duration, reason string) {
-	q := p.LastRequest(client, at)
+	q := p.LastPossibleRenewal(client, at)
 	renewsVisibly := p.Profile.RenewEvery > 0 && p.Profile.RenewEvery.D() < p.TTL
 	switch {
-	case q.Op == history.OpClaim: // LastRequest returns an OpClaim only for a release
+	case q.Op == history.OpClaim: // among the requests, an OpClaim is a release
 		return q.Time(), "it had released the lock"
 	case q.TTL > 0: // the request states the length of its lease
 		return q.Time() + q.TTL, "its lease had ended"

@@ -273,6 +273,17 @@ func (t *Timeline) LastRequest(client int, at time.Duration) *history.Event {
 	return new(history.Event)
 }
 
+// LastPossibleRenewal is like LastRequest, but passes over the requests that are known to have renewed
+// nothing. If all of them are such requests, it returns the first.
+func (t *Timeline) LastPossibleRenewal(client int, at time.Duration) *history.Event {
+	for i, q := range slices.Backward(t.requests[client][:t.requestsUntil(client, at)]) {
+		if !q.NoRenewal || i == 0 {
+			return q
+		}
+	}
+	return new(history.Event)
+}
+
 // NextRequest returns the time of the client's first request after the given time, or Never.
 func (t *Timeline) NextRequest(client int, at time.Duration) time.Duration {
 	if i := t.requestsUntil(client, at); i < len(t.requests[client]) {
