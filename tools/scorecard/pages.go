@@ -239,9 +239,18 @@ func (r *row) Outcomes() (all []outcome) {
 		all = append(all, outcome{"In a benchmark", "two holders"})
 	}
 	if len(all) == 0 && !r.Passed() {
-		all = append(all, outcome{"Unknown", r.Probe.Message})
+		all = append(all, outcome{"Unknown", r.Probe.whyUnknown()})
 	}
 	return all
+}
+
+// whyUnknown says in a few words why a run is unknown. The row's details have locksim's whole message.
+func (p *probeResult) whyUnknown() string {
+	undecided := p.Statuses["unknown"] + p.Statuses["violation"]
+	if undecided == 0 {
+		return p.Message
+	}
+	return fmt.Sprintf("%d of %s did not pass, but no violation is confirmed", undecided, humanize.Counted(p.Planned, "probe"))
 }
 
 // firstOf returns a line with the title of the first finding, and the number of the others.

@@ -103,6 +103,7 @@ func TestVerdict(t *testing.T) {
 	}
 	both := bugOf(reported, "a", "b")
 	seen := map[string]string{"s": "two holders"}
+	undecided := &probeResult{Verdict: "unknown", Planned: 9, Statuses: map[string]int{"ok": 6, "unknown": 2, "violation": 1}}
 	for want, r := range map[string]row{
 		"Not run: the probes have no result":           {},
 		"no violation":                                 {Probe: ok},
@@ -115,6 +116,7 @@ func TestVerdict(t *testing.T) {
 		"Bug: X":               {Probe: violation, Bugs: both, Reproduced: seen},
 		"Bug: X; No script: B": {Probe: violation, Bugs: bugOf(reported, "a"), Reproduced: seen},
 		"Documented: X":        {Probe: violation, Bugs: bugOf(documented, "a", "b"), Reproduced: seen},
+		"Unknown: 3 of 9 probes did not pass, but no violation is confirmed": {Probe: undecided},
 	} {
 		if got := r.Verdict(); got != want || r.Passed() != (want == "no violation") {
 			t.Errorf("got %q, passed %v; want %q", got, r.Passed(), want)
@@ -235,7 +237,7 @@ func TestUnconfirmedFindingIsNoViolation(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := row{Probe: p}
-	if got, want := r.Verdict(), "Unknown: a finding did not recur"; got != want || len(r.Unconfirmed()) != 1 {
+	if got, want := r.Verdict(), "Unknown: 1 of 1 probe did not pass, but no violation is confirmed"; got != want || len(r.Unconfirmed()) != 1 {
 		t.Errorf("got %q and %d unconfirmed findings, want %q and 1", got, len(r.Unconfirmed()), want)
 	}
 	r.Bugs, r.Reproduced = []bug{{Findings: []string{"a"}, Script: "s", Status: reported}}, map[string]string{"s": "stuck"}
