@@ -225,3 +225,14 @@ func TestWork(t *testing.T) {
 		}
 	}
 }
+
+// The story of late work must show the request from which the lease is counted.
+func TestLateWorkCitesLastRenewal(t *testing.T) {
+	h, _ := workHistory(t, "0 request 1 3; 0 read 3.9; 0 work 1.1 6.5")
+	lease := history.Duration(3 * time.Second)
+	work := history.Work{Every: history.Duration(100 * time.Millisecond)}
+	v := Check(t.Context(), history.Params{TTL: lease.D(), Profile: &history.Profile{Lease: lease, Work: work}}, h)
+	if len(v.Symptoms) != 1 || !slices.Contains(v.Symptoms[0].Events, 0) {
+		t.Errorf("got %+v, want one symptom that cites the first event", v.Symptoms)
+	}
+}

@@ -43,13 +43,13 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 		held:       map[process][]wire.Hold{},
 	}
 	stated := map[string]time.Duration{} // for each Lease, the duration that was last written to it
-	versions := leaseVersions{}
-	for _, q := range requests {
+	unchanged := unchangedLeases(requests)
+	for i, q := range requests {
 		if q.Delivered == 0 {
 			continue
 		}
 		request := c.requestEvent(q)
-		if versions.unchangedBy(q) {
+		if unchanged[i] {
 			request.NoRenewal = true
 			request.TTL = 0
 		}
@@ -83,7 +83,7 @@ func (c *classifier) leaseEvents(h history.Events, requests []wire.Request) (eve
 				claim.TTL = grant.Lease
 				events = append(events, claim)
 			}
-		case lease != nil && recorded && outcome != wire.Refused && !request.NoRenewal:
+		case lease != nil && recorded && outcome != wire.Refused && !unchanged[i]:
 			// q writes the Lease. Unless q deletes it, the Lease now has the duration that q states. If
 			// q states none, as a patch may, the previous duration still holds.
 			if q.Deletes == nil {
@@ -126,9 +126,10 @@ func (c *classifier) requestEvent(q wire.Request) history.Event {
 // leader that watches the lock while it works gets no new lease from a reply. The history h must have
 // the events of leaseEvents, and p has the stalls of the host.
 func (c *classifier) lateGrants(p *history.Params, h history.Events, requests []wire.Request) (events history.Events) {
-	for _, q := range requests {
+	unchanged := unchangedLeases(requests)
+	for i, q := range requests {
 		waited := q.Delivered > 0 && q.Replied-q.Delivered-p.Stalled(q.Delivered, q.Replied) > limits.WorkSlack
-		if !waited || q.Background || !c.NamesLock(q) || q.Outcome() == wire.Refused {
+		if !waited || q.Background || !c.NamesLock(q) || q.Outcome() == wire.Refused || unchanged[i] {
 			continue
 		}
 		next := slices.IndexFunc(h, func(e history.Event) bool {
@@ -155,29 +156,38 @@ var leaseRejection = regexp.MustCompile(`^error (?:Conflict|AlreadyExists|NotFou
 // leaseVersion matches the resource version in the text of a request for a Lease, or in its reply.
 var leaseVersion = regexp.MustCompile(` version \S+`)
 
-// leaseVersions has, for each Kubernetes Lease, the version that its latest write got. That is empty if
-// the log lacks the reply.
-type leaseVersions map[string]string
+// unchangedLeases reports, for each of the requests, whether it is one for a Kubernetes Lease that is
+// known to have left the Lease as it was. That is so for a read, for a write that was rejected, and for a
+// write of the contents that the Lease already has. The API server acknowledges the last, but keeps the
+// version, so the other replicas see no renewal. client-go sends such a write when it repeats a renewal
+// whose reply was late.
+func unchangedLeases(requests []wire.Request) []bool {
+	// The log is in the order of sending, but a repeated write can overtake the original.
+	arrivals := make([]int, len(requests))
+	for i := range arrivals {
+		arrivals[i] = i
+	}
+	slices.SortStableFunc(arrivals, func(a, b int) int { return cmp.Compare(requests[a].Delivered, requests[b].Delivered) })
 
-// unchangedBy reports whether q is a request for a Lease that is known to have left it as it was. That
-// is so for a read, for a write that was rejected, and for a write of the contents that the Lease
-// already has. The API server acknowledges the last, but keeps the version, so the other replicas see no
-// renewal. client-go sends such a write when it repeats a renewal whose reply was late.
-//
-// unchangedBy updates v, so it must be called in the order of the log.
-func (v leaseVersions) unchangedBy(q wire.Request) bool {
-	lease := leaseWrite.FindStringSubmatch(q.Text)
-	if lease == nil {
-		return leaseRead.MatchString(q.Text)
+	unchanged := make([]bool, len(requests))
+	versions := map[string]string{} // for each Lease, the last version that a write is known to have got
+	for _, i := range arrivals {
+		q := requests[i]
+		lease := leaseWrite.FindStringSubmatch(q.Text)
+		version := leaseVersion.FindString(q.Reply)
+		switch {
+		case lease == nil:
+			unchanged[i] = leaseRead.MatchString(q.Text)
+		case version == "":
+			unchanged[i] = leaseRejection.MatchString(q.Reply)
+		default:
+			// The version is kept if an earlier write got the same one, or if q was conditional on it.
+			kept := version == versions[lease[1]] || version == leaseVersion.FindString(q.Text)
+			unchanged[i] = kept && q.Deletes == nil
+			versions[lease[1]] = version
+		}
 	}
-	if leaseRejection.MatchString(q.Reply) {
-		return true
-	}
-	version := leaseVersion.FindString(q.Reply)
-	// The version is kept if the earlier write got the same one, or if q was conditional on it.
-	kept := version == v[lease[1]] || version == leaseVersion.FindString(q.Text)
-	v[lease[1]] = version
-	return version != "" && q.Deletes == nil && kept
+	return unchanged
 }
 
 // leaseName returns the name under which a Kubernetes Lease appears in the history. If the real name

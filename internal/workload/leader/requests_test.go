@@ -246,6 +246,37 @@ func TestUnchangedLeaseIsNotRenewed(t *testing.T) {
 	}
 }
 
+// A client sends one patch several times. Only the copy that arrives first changes the Lease.
+func TestRepeatedPatchRenewsOnce(t *testing.T) {
+	patch := func(arrival time.Duration, reply string) wire.Request {
+		return wire.Request{Delivered: arrival, Text: "patch leases job holder=a", Reply: reply}
+	}
+	const ok = "200 OK version 7 holder=a"
+	for name, c := range map[string]struct {
+		log  []wire.Request
+		want []bool
+	}{
+		"a copy overtakes the original": {[]wire.Request{patch(2, ok), patch(1, ok)}, []bool{true, false}},
+		"a copy fails in between":       {[]wire.Request{patch(1, ok), patch(2, "error InternalError"), patch(3, ok)}, []bool{false, false, true}},
+	} {
+		if got := unchangedLeases(c.log); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestSlowReadOfLeaseIsNoGrant(t *testing.T) {
+	c := converse("tick")
+	c.SetLock(regexp.MustCompile("job"))
+	h := history.Events{{At: int64(9 * time.Second), Op: history.OpWork}}
+	for text, want := range map[string]int{"get leases job": 0, "patch leases job holder=a": 1} {
+		q := wire.Request{Delivered: time.Second, Replied: 6 * time.Second, Text: text, Reply: "200 OK version 7 holder=a"}
+		if got := c.lateGrants(&history.Params{}, h, []wire.Request{q}); len(got) != want {
+			t.Errorf("%s: got %d grants, want %d", text, len(got), want)
+		}
+	}
+}
+
 func TestLateGrants(t *testing.T) {
 	const s = time.Second
 	work := func(at time.Duration) history.Event { return history.Event{At: int64(at), Op: history.OpWork} }

@@ -223,7 +223,7 @@ func reportLateWork(p *timeline.Pass, h *index.Hold) {
 	}
 	events := []int{
 		h.Began,
-		p.LastEvent(h.Client, h.To, history.OpRequest, history.OpClaim),
+		p.LastEvent(h.Client, p.LastPossibleRenewal(h.Client, h.To).Time(), history.OpRequest, history.OpClaim),
 		p.LastEvent(h.Client, h.To, history.OpWork),
 	}
 	p.Report(s, events, "still worked %s after %s", workTime(h.To-ended), reason)

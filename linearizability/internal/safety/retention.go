@@ -234,7 +234,8 @@ func leaderLeaseAsDeclared(p *timeline.Pass) {
 		stalled := p.Stalled(max(h.Acquire.From, e.Time()-p.TTL), e.Time(), limits.LongStall(p.TTL))
 		if !p.Exempts(disturbed || stalled, index.ExemptDisturbed) {
 			s := verdict.Symptom{Kind: verdict.ShortLease, Note: "within the declared lease", Client: next.Client, At: next.From}
-			p.Report(s, []int{p.LastEvent(h.Client, e.Time(), history.OpRequest), exit, next.Began},
+			renewal := p.LastEvent(h.Client, p.LastPossibleRenewal(h.Client, e.Time()).Time(), history.OpRequest)
+			p.Report(s, []int{renewal, exit, next.Began},
 				"took over %s after c%d had crashed, though the declared lease lasts %s",
 				workTime(next.From-e.Time()), h.Client, index.Text(p.TTL))
 		}
