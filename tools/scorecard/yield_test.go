@@ -48,7 +48,7 @@ func TestYieldMatchesRecordedFindings(t *testing.T) {
 	want := yieldHeader
 	for _, kind := range []history.Kind{history.KindLibrary, history.KindLeader, history.KindTasks} {
 		want += "\n"
-		for _, line := range rankPatterns(r[kind]) {
+		for _, line := range withOtherFindings(rankPatterns(r[kind]), r[kind]) {
 			want += fmt.Sprintf("%-7s %-58s %2d\n", kind, line.pattern, line.gain)
 			// A recorded name may have gone out of use, and its line would then rank no probe.
 			name := strings.NewReplacer("*", "1", "...", "1/crash").Replace(line.pattern)
@@ -68,28 +68,37 @@ func TestYieldMatchesRecordedFindings(t *testing.T) {
 }
 
 func TestYieldCountsEachBugOnce(t *testing.T) {
-	got := rankPatterns([]sighting{
-		{"a", "hold/0/partition"}, {"b", "hold/0/partition"}, {"c", "hold/0/partition"},
-		{"a", "hold/0/pause"}, {"b", "hold/0/pause"},
-		{"d", "release/*/lose-reply"},
-		{"e", "acquire/*/lose-reply"}, {"e", "A.acquire"},
-		{"f", "A.acquire"},
-		{"d", "hold/0/crash"}, {"f", "hold/0/crash"},
-	})
-	want := []ranked{{"hold/0/partition", 3}, {"A.acquire", 2}, {"release/*/lose-reply", 1}}
+	sightings := []sighting{
+		{"a", "hold/0/partition", false}, {"b", "hold/0/partition", false}, {"c", "hold/0/partition", false},
+		{"a", "hold/0/pause", false}, {"b", "hold/0/pause", false},
+		{"d", "release/*/lose-reply", false},
+		{"e", "acquire/*/lose-reply", false}, {"e", "A.acquire", true},
+		{"f", "A.acquire", false},
+		{"d", "hold/0/crash", true}, {"f", "hold/0/crash", true},
+	}
+	got := withOtherFindings(rankPatterns(sightings), sightings)
+	want := []ranked{{"hold/0/partition", 3}, {"A.acquire", 2}, {"release/*/lose-reply", 1}, {"hold/0/pause", 0}, {"acquire/*/lose-reply", 0}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 // A sighting says that a probe with a certain pattern has shown a bug.
-type sighting struct{ bug, pattern string }
+type sighting struct {
+	bug, pattern string
+	// folded reports that the failure was listed under the finding of a simpler probe.
+	folded bool
+}
 
 // A record has the sightings of each workload. The simplest probe of each bug comes first.
 type record map[history.Kind][]sighting
 
 // add records that the named probe has shown a bug, as a finding with the given ID.
-func (r record) add(bug, id, probe string) {
+func (r record) add(bug, id, probe string) { r.addSighting(sighting{bug: bug}, id, probe) }
+
+// addSighting is like add, but takes a sighting that lacks only its pattern.
+func (r record) addSighting(s sighting, id, probe string) {
+	s.pattern = workload.Pattern(probe)
 	step, _ := workload.SplitName(probe)
 	kind := history.KindLibrary
 	switch {
@@ -99,7 +108,7 @@ func (r record) add(bug, id, probe string) {
 		probe == replica.InTurn, probe == replica.Together:
 		kind = history.KindLeader
 	}
-	r[kind] = append(r[kind], sighting{bug, workload.Pattern(probe)})
+	r[kind] = append(r[kind], s)
 }
 
 // addScorecard adds the violations of the scorecard. A row lists its bugs with the kinds of their
@@ -127,7 +136,7 @@ func (r record) addScorecard(t *testing.T) {
 			r.add(own, f.ID, f.Probe)
 			for _, id := range f.Also {
 				if probe := probeIn(id); probe != "" {
-					r.add(cmp.Or(bugOf(id), own), id, probe)
+					r.addSighting(sighting{bug: cmp.Or(bugOf(id), own), folded: true}, id, probe)
 				}
 			}
 		}
@@ -237,6 +246,22 @@ func rankPatterns(sightings []sighting) (order []ranked) {
 			maps.DeleteFunc(left, func(bug string, _ bool) bool { return shown[bug] })
 		}
 	}
+}
+
+// withOtherFindings appends to order the patterns that have given a finding of their own, the cheapest first.
+// The recorded bugs do not need them, because earlier patterns show the same causes. But another program may
+// have only the symptom that such a pattern shows.
+func withOtherFindings(order []ranked, sightings []sighting) []ranked {
+	first := len(order)
+	for _, s := range sightings {
+		if !s.folded && !slices.ContainsFunc(order, func(r ranked) bool { return r.pattern == s.pattern }) {
+			order = append(order, ranked{pattern: s.pattern})
+		}
+	}
+	slices.SortFunc(order[first:], func(a, b ranked) int {
+		return cmp.Or(cost(a.pattern)-cost(b.pattern), length(a.pattern)-length(b.pattern), strings.Compare(a.pattern, b.pattern))
+	})
+	return order
 }
 
 // cost returns roughly how much time the probes with a pattern take, relative to one plain probe. Each
