@@ -32,7 +32,7 @@ type entry struct {
 	order []int
 	// turn is the part of order that does not depend on the yield; see catalog.insert.
 	turn []int
-	// likely is set if probes like this one have often shown bugs; see workload.Yield.
+	// likely is set if probes like this one have shown bugs before; see workload.Yield.
 	likely bool
 	// size is the probe's place among all probes from the simplest on, for slices.Compare.
 	size []int
