@@ -20,7 +20,7 @@ import (
 // and departs 1 ns after its call, unless a script says otherwise.
 //
 //	run [clients=2] [until=100ms] [min=1ms] [max=1ms] [depart=1ns] [ttl=0] [watch] [current]
-//	    [perkey] [retry=0] [lag=0] [service=0] [trace]
+//	    [perkey] [retry=0] [lag=0] [service=0] [rate=0] [trace]
 //	fault 10ms +5ms partition c0
 //	n0 10ms get k
 //	n0 10ms timeout=3ms cas k "" v      # "" means: no revision
@@ -84,6 +84,8 @@ func newScript(t *testing.T, d *datadriven.TestData) *script {
 			c.Store.WatchLag = duration(t, value)
 		case "service":
 			c.Store.ServiceTime = duration(t, value)
+		case "rate":
+			_, _ = fmt.Sscan(value, &c.Store.MaxRate)
 		case "trace":
 			trace = true
 		default:

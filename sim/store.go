@@ -23,6 +23,7 @@ type server struct {
 	dirs    map[string]*directory // looked up, never ranged over
 	counter uint64                // revision of the last write
 	backlog []*event              // with a ServiceTime: the request in service, then those that wait
+	spentAt time.Duration         // with a MaxRate: when the accepted requests will have been paid for
 
 	down       int
 	restarting int
@@ -107,6 +108,20 @@ func (s *server) serveNext() {
 		s.w.queue.push(s.w.now+s.w.config.Store.ServiceTime, s.backlog[0])
 	}
 	s.execute(ev)
+}
+
+// spend takes the capacity for one request, and reports whether StoreConfig.MaxRate leaves any.
+func (s *server) spend() bool {
+	rate := s.w.config.Store.MaxRate
+	if rate == 0 {
+		return true
+	}
+	spentAt := max(s.spentAt, s.w.now) + time.Second/time.Duration(rate)
+	if spentAt > s.w.now+time.Second {
+		return false
+	}
+	s.spentAt = spentAt
+	return true
 }
 
 // execute serves the request of ev, which becomes its reply.

@@ -32,6 +32,10 @@ func (s *server) admit(ev *event) bool {
 		w.counters.Refused++
 		s.answer(ev, lock.Record{}, errRestart)
 		return false
+	case !s.spend():
+		w.counters.Throttled++
+		s.answer(ev, lock.Record{}, errThrottled)
+		return false
 	case slices.ContainsFunc(s.active, func(p *activeFault) bool { return p.onArrival(w, p, ev) }):
 		return false
 	case c.answered && errors.Is(c.err, errDenied):

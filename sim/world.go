@@ -87,6 +87,10 @@ type StoreConfig struct {
 	// ServiceTime is how long the store works on each request. It serves the oldest first,
 	// even those whose caller has given up. If it is 0, the store is infinitely fast.
 	ServiceTime time.Duration
+	// MaxRate, if positive, is the number of requests a second that the store accepts. It rejects the
+	// others with lock.ErrUnavailable, as DynamoDB throttles a provisioned table. Capacity that
+	// goes unused is kept for one second, so a burst may have MaxRate requests.
+	MaxRate int
 }
 
 func (c *Config) validate() error {
@@ -115,6 +119,9 @@ func (c *Config) validate() error {
 		if d.value < 0 {
 			return fmt.Errorf("sim: %s %v must not be negative", d.name, d.value)
 		}
+	}
+	if c.Store.MaxRate < 0 {
+		return fmt.Errorf("sim: Store.MaxRate %d must not be negative", c.Store.MaxRate)
 	}
 	if slices.ContainsFunc(c.Latency.Distances, func(d time.Duration) bool { return d < 0 }) {
 		return errors.New("sim: Latency.Distances must not be negative")
