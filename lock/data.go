@@ -94,5 +94,9 @@ func (l *Lease) withContent(ctx context.Context, write func(edit func(*record)) 
 	if isFreed(err) || errors.Is(err, ErrReleased) || ctx.Err() != nil {
 		return err, nil
 	}
-	return indefinite(write(noEdit)), fmt.Errorf("its data was not stored: %w", err)
+	dataErr = fmt.Errorf("its data was not stored: %w", err)
+	if err = write(noEdit); errors.Is(err, ErrLost) {
+		return err, dataErr
+	}
+	return indefinite(err), dataErr
 }

@@ -9,7 +9,9 @@ import (
 	"time"
 )
 
-// Errors of a Client and a Lease, for errors.Is.
+// Errors of a Client and a Lease, for errors.Is. An error matches ErrLost or ErrReleased only if it is
+// about the lease whose method has returned it. If the method's context has ended because another lease
+// did, the error matches context.Canceled instead.
 var (
 	// ErrLost means that the lease ended without being released. It is the cause of
 	// the lease's context.
@@ -159,7 +161,16 @@ func (e *FormatError) Is(target error) bool { return target == ErrRefused }
 
 // interrupted returns the error of a wait or a request that ended with ctx. If ctx is not done, the
 // Runtime has stopped.
-func interrupted(ctx context.Context) error { return cmp.Or(indefinite(context.Cause(ctx)), ErrClosed) }
+//
+// The cause of ctx may be the result of another call, or the end of another lease. It then only explains
+// the error, which must not seem to say the same about this one.
+func interrupted(ctx context.Context) error {
+	cause := cmp.Or(context.Cause(ctx), ErrClosed)
+	if claimsOutcome(cause) {
+		return fmt.Errorf("%w: %w", ctx.Err(), indefinite(cause))
+	}
+	return cause
+}
 
 // indefiniteError wraps an error that explains a failed call but does not prove its
 // outcome, because another request may still be applied. errors.Is and errors.As
@@ -168,8 +179,14 @@ type indefiniteError struct{ err error }
 
 func (e *indefiniteError) Error() string { return e.err.Error() }
 
-// outcomes are the errors that say what has become of a write, an Acquire or a Release.
-var outcomes = [...]error{ErrConflict, ErrNotFound, ErrUnavailable, ErrRefused, ErrHeld, ErrWaitLimit, ErrUnconfirmed}
+// outcomes are the errors that say what has become of a write, an Acquire, a Release or a lease.
+var outcomes = [...]error{
+	ErrConflict, ErrNotFound, ErrUnavailable, ErrRefused, ErrHeld, ErrWaitLimit, ErrUnconfirmed, ErrLost, ErrReleased,
+}
+
+func claimsOutcome(err error) bool {
+	return slices.ContainsFunc(outcomes[:], func(outcome error) bool { return errors.Is(err, outcome) })
+}
 
 func (e *indefiniteError) Is(target error) bool {
 	return !slices.Contains(outcomes[:], target) && errors.Is(e.err, target)
@@ -177,7 +194,7 @@ func (e *indefiniteError) Is(target error) bool {
 
 func (e *indefiniteError) As(target any) bool {
 	switch target.(type) {
-	case **HeldError, **ConflictError, **FormatError:
+	case **HeldError, **ConflictError, **FormatError, **LostError:
 		return false
 	}
 	return errors.As(e.err, target)
@@ -185,7 +202,7 @@ func (e *indefiniteError) As(target any) bool {
 
 // indefinite returns err as an error that claims no outcome.
 func indefinite(err error) error {
-	if slices.ContainsFunc(outcomes[:], func(outcome error) bool { return errors.Is(err, outcome) }) {
+	if claimsOutcome(err) {
 		return &indefiniteError{err}
 	}
 	return err

@@ -149,3 +149,36 @@ func TestHeldErrorIs(t *testing.T) {
 		t.Error("a HeldError after a wait is another error")
 	}
 }
+
+// Each call gets the context of lease "a", which ends while the call waits for the store.
+func TestEndOfOneLeaseIsNotReportedForAnother(t *testing.T) {
+	calls := map[string]func(context.Context, *lock.Client, *lock.Lease) error{
+		"Renew":   func(ctx context.Context, _ *lock.Client, b *lock.Lease) error { return b.Renew(ctx) },
+		"Ensure":  func(ctx context.Context, _ *lock.Client, b *lock.Lease) error { return b.Ensure(ctx, ttl) },
+		"Release": func(ctx context.Context, _ *lock.Client, b *lock.Lease) error { return b.Release(ctx) },
+		"Acquire": func(ctx context.Context, c *lock.Client, _ *lock.Lease) error { return errOf(c.Acquire(ctx, "b")) },
+		"Do":      func(ctx context.Context, c *lock.Client, _ *lock.Lease) error { return c.Do(ctx, "b", nil) },
+		"Inspect": func(ctx context.Context, c *lock.Client, _ *lock.Lease) error { return errOf(c.Inspect(ctx, "b")) },
+	}
+	for name, f := range calls {
+		for _, lost := range []bool{false, true} {
+			run(t, fmt.Sprint(name, ", lost=", lost), func(t *testing.T) {
+				p, _ := newTestClients(t, "a b")
+				a, b := mustAcquire(t, p[0].Client, "k"), mustAcquire(t, p[1].Client, "b")
+				p[1].store.always(loseRequest)
+				time.AfterFunc(100*ms, func() {
+					if lost {
+						tamper(t, p[0].store, freeRecord)
+						_ = a.Renew(t.Context())
+					}
+					_ = a.Release(t.Context())
+				})
+				err := f(a.Context(), p[1].Client, b)
+				_, isLost := errors.AsType[*lock.LostError](err)
+				if isLost || errors.Is(err, lock.ErrLost) || errors.Is(err, lock.ErrReleased) || !errors.Is(err, context.Canceled) {
+					t.Errorf("got %v", err)
+				}
+			})
+		}
+	}
+}

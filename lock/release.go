@@ -91,7 +91,7 @@ func (l *Lease) free(ctx context.Context) (final bool, err error) {
 	if err == nil && l.alone && left.Holder == nil && left.Token <= l.token {
 		l.s.c.past.set(l.Name(), pastGrant{token: l.token, left: left})
 	}
-	final = err == nil || ctx.Err() == nil || errors.Is(err, ErrUnconfirmed)
+	final = isFreed(err) || ctx.Err() == nil
 	if err = l.describe(cmp.Or(err, dataErr)); !final {
 		err = fmt.Errorf("not confirmed, so others may have to wait for its lease to end: %w", indefinite(err))
 	}
