@@ -12,8 +12,8 @@ import (
 // then matches ErrLost) or when the client is closed (ErrClosed). Unless it is lost, the
 // lock is held until f returns.
 //
-// Do returns the error of Acquire, or those of f and of the release, joined. The result
-// matches ErrLost if the lease was lost before f returned.
+// Do returns the error of Acquire, of f or of the release. Only if both f and the release fail are
+// their errors joined. The result matches ErrLost if the lease was lost before f returned.
 func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *Lease) error, opts ...Option) (err error) {
 	// Close waits for f as a call, but for the release as a task: only while the store answers.
 	c.calls.add()
@@ -32,7 +32,10 @@ func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *L
 		if errors.Is(ended, ErrLost) {
 			releaseErr = ended
 		}
-		if !errors.Is(err, releaseErr) { // f may have returned the cause of its context
+		switch {
+		case err == nil:
+			err = releaseErr
+		case releaseErr != nil && !errors.Is(err, releaseErr): // f may have returned the cause of its context
 			err = errors.Join(err, releaseErr)
 		}
 	}()
