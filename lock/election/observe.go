@@ -38,6 +38,7 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var last uint64
 		var seen lock.Revision
+		w := &watcher{Election: e}
 		for first := true; ctx.Err() == nil; first = false {
 			info, err := e.client.Inspect(ctx, e.name)
 			switch {
@@ -61,36 +62,59 @@ func (e *Election) Observe(ctx context.Context) iter.Seq2[Leader, error] {
 			if first {
 				seen = info.Revision
 			}
-			if seen, err = e.awaitChange(ctx, seen, info.Token); err != nil {
+			if seen, err = w.awaitChange(ctx, seen, info.Token); err != nil {
 				return
 			}
 		}
 	}
 }
 
+// A watcher watches the record for one call of Observe.
+type watcher struct {
+	*Election
+	waits int           // that it has begun
+	since time.Duration // when it began the first of the current maxWaits
+}
+
+// maxWaits is the most watches that an observer begins in one PollEvery. It bounds the cost of a record
+// that keeps changing, and of a store that only says so.
+const maxWaits = 8
+
+// next is Store.Wait, after a pause if there have been too many.
+func (w *watcher) next(ctx context.Context, seen lock.Revision) (lock.Record, error) {
+	if w.waits%maxWaits == 0 {
+		if w.waits > 0 && w.rt.Sleep(ctx, w.since+w.cfg.Lock.PollEvery-w.rt.Now()) != nil {
+			return lock.Record{}, context.Canceled
+		}
+		w.since = w.rt.Now()
+	}
+	w.waits++
+	return w.store.Wait(ctx, w.name, seen)
+}
+
 // awaitChange waits until the token may have changed since revision seen, and returns
 // the revision to wait for next. That is the one that the watch has reported, not the
 // one that was read: a watch may lag behind, and would otherwise report the same old
 // revision again and again. It fails if ctx is done or the Runtime has stopped.
-func (e *Election) awaitChange(ctx context.Context, seen lock.Revision, token uint64) (lock.Revision, error) {
-	if !e.store.Capabilities().Watch {
-		return seen, e.rt.Sleep(ctx, e.pollInterval())
+func (w *watcher) awaitChange(ctx context.Context, seen lock.Revision, token uint64) (lock.Revision, error) {
+	if !w.store.Capabilities().Watch {
+		return seen, w.rt.Sleep(ctx, w.pollInterval())
 	}
-	began := e.rt.Now()
-	limited, stop := e.withTimeout(ctx, e.cfg.Lock.TTL)
-	rec, err := e.store.Wait(limited, e.name, seen)
+	began := w.rt.Now()
+	limited, stop := w.withTimeout(ctx, w.cfg.Lock.TTL)
+	rec, err := w.next(limited, seen)
 	for err == nil && hasToken(rec, token) { // a heartbeat
 		seen = rec.Revision
-		rec, err = e.store.Wait(limited, e.name, seen)
+		rec, err = w.next(limited, seen)
 	}
 	stop()
 	switch {
 	case err == nil, errors.Is(err, lock.ErrNotFound):
 		return rec.Revision, nil
-	case e.rt.Now()-began >= e.cfg.Lock.TTL:
+	case w.rt.Now()-began >= w.cfg.Lock.TTL:
 		return seen, nil
 	}
-	return seen, e.rt.Sleep(ctx, e.pollInterval())
+	return seen, w.rt.Sleep(ctx, w.pollInterval())
 }
 
 // hasToken reports whether rec is a lock record with the given token.

@@ -120,3 +120,35 @@ func TestObserveEndsOnRefusal(t *testing.T) {
 		}
 	})
 }
+
+// restlessStore reports a change at once whenever it is watched, up to a thousand times.
+type restlessStore struct {
+	*memory.Store
+	waits *int
+}
+
+func (s restlessStore) Wait(ctx context.Context, key string, after lock.Revision) (lock.Record, error) {
+	*s.waits++
+	if *s.waits >= 1000 {
+		return s.Store.Wait(ctx, key, after)
+	}
+	return s.Get(ctx, key)
+}
+
+func TestObservePausesIfWatchNeverBlocks(t *testing.T) {
+	for _, led := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := restlessStore{memory.New(), new(int)}
+			if led {
+				elect(t, open(t, store.Store, "a"))
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), ttl)
+			defer cancel()
+			for range open(t, store, "o").Observe(ctx) {
+			}
+			if *store.waits > 100 {
+				t.Errorf("with a leader: %t; %d watches in a ttl", led, *store.waits)
+			}
+		})
+	}
+}
