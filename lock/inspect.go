@@ -148,36 +148,18 @@ func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
 // of waiting for a ttl. A live holder considers its lease valid until its next renewal; only fencing
 // tokens protect a resource from it. A reader that releases before then may not learn of it.
 //
-// If info has no holder, ForceRelease removes a writer that is still waiting for readers, since that
-// keeps others out too.
+// If info has no holder, ForceRelease removes the waiters in its Queue, since they keep others out too.
+// One that is alive loses its place, and goes on waiting.
 //
 // The error matches ErrConflict if the lock has only other holders by now. Others are as for Inspect.
 func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 	return c.operate(ctx, "force release of", info.Name, func(ctx context.Context, s *session) error {
-		targets, waiting := info.Holders, !info.Held() && len(info.Queue) > 0
-		if waiting {
-			targets = []HolderInfo{info.Queue[0].HolderInfo}
+		remove := s.removeWaiters
+		if info.Held() {
+			remove = s.removeHolders
 		}
-		removed := false
-		for _, h := range targets {
-			key := s.name
-			if info.Mode == Shared && !waiting {
-				key = s.readerKey(h.ID)
-			}
-			_, err := s.update(ctx, key, nil, func(v *view) (*record, error) {
-				grantedSince := waiting && len(v.Readers) == 0
-				if !v.names(h.ID) || grantedSince {
-					return nil, errUnchanged
-				}
-				removed = true // the write is repeated until the holder is gone
-				return v.withoutHolder(), nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-		if removed {
-			return nil
+		if removed, err := remove(ctx, info); removed || err != nil {
+			return err
 		}
 		now, err := s.inspect(ctx)
 		if err == nil && now.Held() {
@@ -185,6 +167,62 @@ func (c *Client) ForceRelease(ctx context.Context, info Info) error {
 		}
 		return err
 	})
+}
+
+// removeHolders removes the holders in info, and reports whether any was still there.
+func (s *session) removeHolders(ctx context.Context, info Info) (removed bool, _ error) {
+	for _, h := range info.Holders {
+		key := s.name
+		if info.Mode == Shared {
+			key = s.readerKey(h.ID)
+		}
+		found, err := s.force(ctx, key, func(v *view) bool { return v.names(h.ID) })
+		if err != nil {
+			return false, err
+		}
+		removed = removed || found
+	}
+	return removed, nil
+}
+
+// removeWaiters removes the waiters in info. It reports whether one of them had the lock's record. A
+// ticket does not count, since others may hold the lock in spite of it.
+func (s *session) removeWaiters(ctx context.Context, info Info) (removed bool, err error) {
+	if len(info.Queue) == 0 {
+		return false, nil
+	}
+	waits := func(v *view) bool {
+		return slices.ContainsFunc(info.Queue, func(w WaiterInfo) bool { return v.names(w.ID) })
+	}
+	var queue []ticket
+	if s.cfg.Fair {
+		queue, err = s.tickets(ctx)
+	}
+	for _, t := range slices.Backward(queue) { // so that no waiter gets its turn meanwhile
+		if err == nil && waits(t.view) {
+			_, err = s.force(ctx, t.key, waits)
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	// A writer without readers has been granted the lock since.
+	return s.force(ctx, s.name, func(v *view) bool { return waits(v) && len(v.Readers) > 0 })
+}
+
+// force removes the holder of key while unwanted returns true, and reports whether it ever did.
+func (s *session) force(ctx context.Context, key string, unwanted func(*view) bool) (removed bool, err error) {
+	_, err = s.update(ctx, key, nil, func(v *view) (*record, error) {
+		if !unwanted(v) {
+			return nil, errUnchanged
+		}
+		removed = true // the write is repeated until the holder is gone
+		if isTicket(key) {
+			return nil, nil
+		}
+		return v.withoutHolder(), nil
+	})
+	return removed, err
 }
 
 // Prune deletes the tickets and readers' keys that crashed clients have left behind at a lock. If there
