@@ -65,12 +65,16 @@ type call struct {
 	// These belong to the current attempt.
 	id      string
 	pending []*hold // the keys that it has tried to take, and must give back unless it succeeds
+	evicted *idSet  // the readers that it has evicted
 	// mayBeListed is set once the list of readers may have its id: by its own write, or by that of
 	// a reader that has seen its ticket.
 	mayBeListed bool
 
-	obstacle        *HeldError    // what the call has last waited for, or nil
-	obstacleExpires time.Duration // unless it is renewed
+	// obstacle is what the call has last waited for, or nil. If that was a list of readers, readToken is
+	// their token, and readAgainAt is when the one that it found expires.
+	obstacle    *HeldError
+	readToken   uint64
+	readAgainAt time.Duration
 	// cleanups are the tasks that give keys back. unfreed counts those of their keys that may still
 	// keep others from the lock.
 	cleanups group
@@ -104,7 +108,7 @@ func (a *call) acquire() (*Lease, error) {
 	defer a.c.onClose.add(func() { cancel(ErrClosed) })()
 	ctx, stop := a.limit(ctx)
 	defer stop()
-	for {
+	for restarts := a.newBackoff(0); ; {
 		l, err := a.attempt(ctx)
 		if err == nil {
 			return l, nil
@@ -113,7 +117,10 @@ func (a *call) acquire() (*Lease, error) {
 		if !errors.Is(err, ErrUnreachable) {
 			a.cleanups.wait(ctx, a.rt, never)
 		}
-		if !errors.Is(err, errRestart) {
+		if errors.Is(err, errRestart) {
+			err = restarts.retry(ctx)
+		}
+		if err != nil {
 			return nil, a.failure(ctx, err)
 		}
 	}
@@ -134,6 +141,7 @@ func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
 // attempt tries for the lock under a new id. Unless it succeeds, it gives back what it has taken.
 func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	a.id = fmt.Sprintf("%016x%016x", a.rt.Uint64(), a.rt.Uint64())
+	a.evicted = new(idSet)
 	a.mayBeListed = false
 	defer func() {
 		for len(a.pending) > 0 {
@@ -185,91 +193,45 @@ func (a *call) checkWait(held *HeldError) error {
 	return a.checkLeases()
 }
 
-// noteObstacle remembers that held is in the way, tells the Waiting hook once, and calls checkWait.
-func (a *call) noteObstacle(held *HeldError) error {
-	if hook := a.cfg.Hooks.Waiting; hook != nil && a.obstacle == nil && a.rt.Now() < a.deadline {
-		hook(held)
-	}
-	a.obstacle = held
-	a.obstacleExpires = a.rt.Now() + held.FreeIn
-	return a.checkWait(held)
-}
-
-// blockedBy finds out who is in the way, and calls noteObstacle. That is a holder of the lock in v if
-// there is one, or else the writer in v that is evicting readers, or else the owner of the ticket.
-func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
-	sameReaders := len(v.Readers) > 0 && a.obstacle != nil && a.obstacle.Token == v.ReadToken
-	if sameReaders && a.rt.Now() < a.obstacleExpires {
-		return a.checkWait(a.obstacle) // it is not worth reading all their keys again yet
-	}
-	holders, token, err := a.holders(ctx, v)
-	if err == nil && sameReaders {
-		err = a.evictExpired(ctx, holders)
-	}
-	if err != nil {
-		return err
-	}
-	next := ticket
-	if v.Holder != nil && len(v.Readers) > 0 {
-		next = v
-	}
-	if len(holders) == 0 {
-		held := a.heldBy(next, 0)
-		held.Reserved = true
-		held.TTL = 0
-		return a.noteObstacle(held)
-	}
-	held := a.heldBy(holders[0], token)
-	if a.o.mode == Shared && len(v.Readers) > 0 {
-		held.Writer = next.Holder.Owner
-	}
-	return a.noteObstacle(held)
-}
-
-// heldBy describes the holder of v, which is the key of the lock, of a reader or of a ticket.
-func (a *call) heldBy(v *view, token uint64) *HeldError {
-	firstSight := v.openAt >= a.began+v.Holder.ttl()
-	return &HeldError{
-		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: v.Holder.ttl(), FreeIn: max(0, v.openAt-a.rt.Now()),
-		NeedsWallClock: firstSight && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
-	}
-}
-
 // failure turns the error of the last attempt into that of Acquire.
 func (a *call) failure(ctx context.Context, err error) error {
-	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
-	storeAnswers := a.repeater.failure.Load() == nil
-	held, isHeld := errors.AsType[*HeldError](err)
+	reason, atLimit := a.reason(ctx, err)
+	atLimit = atLimit && !a.o.try // a try has no limit to speak of
 	keysFreed := a.unfreed.Load() == 0
-	limitReached := timeIsUp || isHeld || errors.Is(err, errGaveUp)
-	switch {
-	case errors.Is(err, ErrRefused):
-		limitReached = false
-	case isHeld:
-		err = a.finalHeld(*held, keysFreed)
-	case timeIsUp && storeAnswers && a.obstacle != nil:
-		err = a.finalHeld(*a.obstacle, keysFreed)
-	case timeIsUp && storeAnswers:
-		err = ErrContended
-	case ctx.Err() != nil:
-		err = a.repeater.explain(interrupted(ctx))
+	if found, ok := errors.AsType[*HeldError](reason); ok {
+		held := *found
+		held.NeedsWallClock = held.NeedsWallClock && a.rt.Now()-a.began < max(held.TTL, held.FreeIn)
+		if keysFreed {
+			held.Waited = atLimit
+			return &held // its message names the lock and the limit
+		}
+		reason = &held
 	}
 	if !keysFreed {
-		err = fmt.Errorf("%w; its record may still name this client", indefinite(err))
+		reason = fmt.Errorf("%w; its record may still name this client", indefinite(reason))
 	}
-	if limitReached && !a.o.try && !errors.Is(err, ErrWaitLimit) {
-		err = fmt.Errorf("%w: %w", ErrWaitLimit, err)
+	if atLimit {
+		reason = fmt.Errorf("%w: %w", ErrWaitLimit, reason)
 	}
-	if _, plain := err.(*HeldError); plain { //nolint:errorlint // its message names the lock already
-		return err
-	}
-	return fmt.Errorf("acquire lock %q: %w", a.name, err)
+	return fmt.Errorf("acquire lock %q: %w", a.name, reason)
 }
 
-// finalHeld returns held as it is reported when the call ends. If the failure is not definite, the
-// caller wraps the result in an error that names the wait limit, so the result does not name it too.
-func (a *call) finalHeld(held HeldError, definite bool) *HeldError {
-	held.Waited = !a.o.try && definite
-	held.NeedsWallClock = held.NeedsWallClock && a.rt.Now()-a.began < max(held.TTL, held.FreeIn)
-	return &held
+// reason returns why the call has failed, given the error of its last attempt, and whether it has used
+// up the time that its options allow.
+func (a *call) reason(ctx context.Context, err error) (reason error, atLimit bool) {
+	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
+	storeAnswers := a.repeater.failure.Load() == nil
+	switch {
+	case errors.Is(err, ErrRefused):
+		return err, false
+	case errors.Is(err, ErrHeld):
+		return err, true
+	case timeIsUp && storeAnswers && a.obstacle != nil:
+		return a.obstacle, true
+	case timeIsUp && storeAnswers:
+		return ErrContended, true
+	case ctx.Err() != nil:
+		return a.repeater.explain(interrupted(ctx)), timeIsUp
+	}
+	return err, errors.Is(err, errGaveUp)
 }

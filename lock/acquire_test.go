@@ -103,7 +103,7 @@ func TestAcquireFailsOnRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		a.store.always(refuse)
-		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) || fmtErr(err) != `acquire lock "k": refused` {
+		if _, err := a.Acquire(t.Context(), "k"); !errors.Is(err, lock.ErrRefused) || fmtErr(err) != `acquire lock "k": cannot write: refused` {
 			t.Error(err)
 		}
 		for _, f := range []func() error{
@@ -347,7 +347,7 @@ func TestWaitLimitOfZeroDoesNotWait(t *testing.T) {
 func TestWaitLimitWithTakeoverInDoubtIsNotDefinite(t *testing.T) {
 	eachStore(t, func(t *testing.T, a, b testClient) {
 		mustAcquire(t, a.Client, "k", lock.WithManualRenewal())
-		inspect(t, b.Client)
+		wantHeld(t, b.Client)
 		time.Sleep(takeoverAfter)
 		b.store.takeCalls()
 		b.store.set(func(c call) effect {

@@ -15,9 +15,16 @@ type table struct {
 	rt    Runtime
 	cfg   *Config
 	seen  *sightings
-	// wait returns when v is open or may have been replaced. The result is a version of key, or nil
-	// if that has to be read. It affects only how soon a client acts, and not what it may do.
-	wait func(ctx context.Context, key string, v *view) (*view, error)
+	pace  func() pacer // returns the pacer for one update
+}
+
+// A pacer decides when an update goes on. It affects only how soon a client acts, and not what it may do.
+// Its methods return a version of the key, or nil if that has to be read.
+type pacer interface {
+	// awaitChange returns when v is open or may have been replaced.
+	awaitChange(ctx context.Context, key string, v *view) (*view, error)
+	// awaitRetry returns when a write may follow one that has conflicted with v, which may be nil.
+	awaitRetry(ctx context.Context, v *view) (*view, error)
 }
 
 // A view is one version of a key, as this client has seen it. It is never modified.
@@ -43,6 +50,7 @@ var (
 // that it wrote. After errUnchanged it returns the version that edit saw. It begins with v, or with
 // a read if v is nil.
 func (t *table) update(ctx context.Context, key string, v *view, edit editor) (*view, error) {
+	pacer := t.pace()
 	for ctx.Err() == nil {
 		var r *record
 		var err error
@@ -55,12 +63,14 @@ func (t *table) update(ctx context.Context, key string, v *view, edit editor) (*
 		case errors.Is(err, errUnchanged):
 			return v, nil
 		case errors.Is(err, errWait):
-			v, err = t.wait(ctx, key, v)
+			v, err = pacer.awaitChange(ctx, key, v)
 		case err == nil:
 			if v, err = t.write(ctx, key, v, r); err == nil {
 				return v, nil
 			}
-			v, err = t.afterConflict(key, err)
+			if v, err = t.afterConflict(key, err); err == nil {
+				v, err = pacer.awaitRetry(ctx, v)
+			}
 		}
 		if err != nil {
 			return nil, err
@@ -170,11 +180,6 @@ func (t *table) recordIfOpen(v *view, c claim) (*record, error) {
 		return r, c.edit(r)
 	}
 	return r, nil
-}
-
-// vacate waits until key is open, and writes it without a holder.
-func (t *table) vacate(ctx context.Context, key string, c claim) (*view, error) {
-	return t.update(ctx, key, c.guess, func(v *view) (*record, error) { return t.recordIfOpen(v, c) })
 }
 
 // drift returns by how much this client's clock may err in measuring d, rounded up.

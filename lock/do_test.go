@@ -55,7 +55,7 @@ func TestDo(t *testing.T) {
 		if !errors.Is(err, why) {
 			t.Error(err)
 		}
-		wantCalls(t, a.store, "do", "get", "cas", "cas")
+		wantCalls(t, a.store, "do", "cas", "cas")
 	})
 }
 
@@ -95,7 +95,7 @@ func TestTryDo(t *testing.T) {
 		if !errors.Is(err, lock.ErrHeld) || errors.Is(err, lock.ErrWaitLimit) || fakeNow() != 0 {
 			t.Errorf("after %s: %v", fakeNow(), err)
 		}
-		wantCalls(t, a.store, "two tries", "get", "cas", "get", "cas")
+		wantCalls(t, a.store, "two tries", "cas", "get", "cas")
 		if err := a.TryDo(t.Context(), "k", nil, lock.WithWaitLimit(time.Second)); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("with a wait limit: %v", err)
 		}
@@ -176,6 +176,17 @@ func TestDoReportsLossOnce(t *testing.T) {
 		err := newClient(t, memory.New(), config("a")).Do(t.Context(), "k", hold(2*ttl), lock.WithManualRenewal())
 		if lostReason(err) != lock.LostExpired || strings.Count(err.Error(), "lost") != 1 {
 			t.Error(err)
+		}
+	})
+}
+
+// Callers compare such errors as io.EOF with ==.
+func TestDoReturnsErrorOfFunctionUnwrapped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestClient(t, memory.New(), "a")
+		err := a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error { return errBroken })
+		if err != errBroken { //nolint:errorlint // that is the point
+			t.Errorf("got the %T %v", err, err)
 		}
 	})
 }

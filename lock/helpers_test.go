@@ -529,6 +529,14 @@ func inspect(t *testing.T, c *lock.Client) lock.Info {
 	return info
 }
 
+// wantHeld checks that a try of c finds the lock "k" held. After that, c no longer guesses that the lock is new.
+func wantHeld(t *testing.T, c *lock.Client) {
+	t.Helper()
+	if _, err := c.TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
+		t.Fatalf("a try: %v", err)
+	}
+}
+
 // wantIdle checks that c keeps nothing for calls, leases or tasks.
 func wantIdle(t *testing.T, c *lock.Client) {
 	t.Helper()

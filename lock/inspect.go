@@ -247,9 +247,9 @@ func (c *Client) Prune(ctx context.Context, name string) (deleted bool, err erro
 			if inUse || v.revision == "" || v.Token >= s.cfg.FirstToken {
 				return nil, errUnchanged
 			}
-			if live, err := s.dropReaders(ctx, v.clone()); err != nil {
+			if evicted, err := s.evictOpen(ctx, v.Readers, make([]*view, len(v.Readers))); err != nil {
 				return nil, err
-			} else if live != nil {
+			} else if len(evicted.remaining(v.Readers)) > 0 {
 				return nil, errUnchanged
 			}
 			deleted = true

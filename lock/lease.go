@@ -47,6 +47,9 @@ func (a *call) startLease(h *hold, g grant) (*Lease, error) {
 		parent = context.WithValue(parent, readerOf{a.c, a.name}, l)
 	}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
+	if !a.past.used {
+		a.c.past.created.Store(g.token <= max(1, a.cfg.FirstToken))
+	}
 	if a.o.mode == Exclusive {
 		l.alone = a.past.token == 0 || g.token <= a.past.token+1
 		a.c.past.set(a.name, pastGrant{token: g.token})
@@ -139,7 +142,7 @@ var errNoRenewal = errors.New("no renewal was confirmed in time: the store was t
 
 // describe completes a *LostError of the core, and returns any other error as it is.
 func (l *Lease) describe(err error) error {
-	bare, ok := err.(*LostError) //nolint:errorlint // a wrapped one is the cause of the caller's context
+	bare, ok := errors.AsType[*LostError](err)
 	if !ok {
 		return err
 	}

@@ -65,7 +65,8 @@ func WithManualRenewal() Option { return func(o *options) { o.manualRenewal = tr
 // Use it in all clients of the lock, since the others take a deletion for a loss of data.
 //
 // If the network delays or repeats the write that created the record, it may be applied after
-// the deletion. The lock is then blocked for one TTL.
+// the deletion. The lock is then blocked for one TTL, and its record stays until the name is used
+// again. So it does after a crash.
 func WithDeleteOnRelease() Option { return func(o *options) { o.deleteOnRelease = true } }
 
 // WithWarning calls f on a goroutine of the client whenever the lease's remaining time

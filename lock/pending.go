@@ -24,7 +24,7 @@ func (a *call) createKey(ctx context.Context, key string, ttl time.Duration) (*h
 	if ctx.Err() != nil {
 		return nil, nil, interrupted(ctx)
 	}
-	h := a.newHold(a.caller, key, a.id, ttl)
+	h := a.forLease(ttl).newHold(a.caller, key, a.id, ttl)
 	h.singleUse = true
 	creating, abort := context.WithCancel(context.WithoutCancel(ctx))
 	var task group
@@ -62,15 +62,16 @@ func (a *call) freeLater(h *hold, before func(context.Context)) {
 	if blocksLock {
 		a.unfreed.Add(1)
 	}
+	evicted := a.evicted
 	a.cleanups.add()
 	a.c.cleanUp(a.caller, h.holder.ttl(), func(ctx context.Context) error {
 		defer a.cleanups.done()
 		before(ctx)
 		var err error
 		if last, _ := h.latest(); last != nil {
-			_, err = h.release(ctx, noEdit)
-		} else {
-			err = h.undo(ctx)
+			_, err = h.release(ctx, evicted.dropFrom)
+		} else if err = h.undo(ctx); err == nil && h.key == a.name && h.base == "" && a.o.deleteOnRelease {
+			a.deleteIfUnused(ctx)
 		}
 		if _, foreign := errors.AsType[*FormatError](err); !isFreed(err) && !foreign {
 			return fmt.Errorf("lock %q: key %q may still name this client: %w", a.name, h.key, err)
@@ -79,6 +80,17 @@ func (a *call) freeLater(h *hold, before func(context.Context)) {
 			a.unfreed.Add(-1)
 		}
 		return nil
+	})
+}
+
+// deleteIfUnused deletes the record of a single-use lock that a failed call has created. Nobody may ever
+// use the name again, so no release would. After an error, the record stays.
+func (a *call) deleteIfUnused(ctx context.Context) {
+	_, _ = a.update(ctx, a.name, nil, func(v *view) (*record, error) {
+		if v.revision == "" || v.Holder != nil || len(v.Readers) > 0 {
+			return nil, errUnchanged
+		}
+		return nil, nil
 	})
 }
 

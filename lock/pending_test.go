@@ -94,7 +94,7 @@ func TestRollbackAfterConflictWithoutRecord(t *testing.T) {
 			if c.op == "cas" && c.count == 0 {
 				return loseReply
 			}
-			if c.op == "get" && c.count > 0 {
+			if c.op == "get" {
 				return unavailable
 			}
 			return pass
@@ -215,4 +215,19 @@ func TestRollbackEndsAtForeignRecord(t *testing.T) {
 			t.Errorf("the record is %s: %v", record(t, a.store), err)
 		}
 	})
+}
+
+// The caller of a single-use lock is canceled at any moment, and so also while its write creates the record.
+func TestCanceledAcquireOfSingleUseLockLeavesNoRecord(t *testing.T) {
+	for after := 10 * ms; after < 200*ms; after += 20 * ms {
+		run(t, after.String(), func(t *testing.T) {
+			s := newRemote()
+			c := newClient(t, s, config("a"))
+			_ = c.Do(within(t, after), "k", hold(0), lock.WithDeleteOnRelease())
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+			wantKeys(t, s.Store)
+		})
+	}
 }

@@ -11,10 +11,12 @@ package lock
 // both find that they are first. That does no harm, because the lock's record decides.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 )
@@ -40,14 +42,14 @@ var errOutrun = errors.New("other clients were faster")
 // inTurn calls enter when no ticket is in the way of the call.
 func (a *call) inTurn(ctx context.Context, enter entrance) error {
 	if !a.cfg.Fair {
-		return a.compete(ctx, enter)
+		return enter(claim{guess: a.guess(), check: func(v *view) error { return a.check(ctx, v) }}, nil)
 	}
 	v, queue, err := a.survey(ctx)
 	if err != nil {
 		return err
 	}
-	if other := a.inTheWay(queue); other != nil {
-		err = a.blockedBy(ctx, v, other.view)
+	if others := a.inTheWay(queue); len(others) > 0 {
+		err = a.blockedBy(ctx, v, others[len(others)-1].view)
 	} else if err = a.enterFirst(ctx, enter, v, queue, true); err == nil {
 		return nil
 	}
@@ -69,22 +71,27 @@ func (a *call) waitInQueue(ctx context.Context, enter entrance, queue []ticket) 
 	if err != nil {
 		return err
 	}
-	for {
+	for scans, before := a.newBackoff(0), math.MaxInt; ; {
 		v, queue, err := a.survey(ctx)
 		if err != nil {
 			return err
 		}
 		place, _ := slices.BinarySearchFunc(queue, key, func(t ticket, key string) int { return strings.Compare(t.key, key) })
-		other := a.inTheWay(queue[:place])
+		others := a.inTheWay(queue[:place])
 		// A reader that another has listed must not wait, because a writer may be waiting for it.
-		if other == nil || slices.Contains(v.Readers, a.id) {
+		if len(others) == 0 || slices.Contains(v.Readers, a.id) {
 			defer a.giveBack(own)
 			return a.enterFirst(ctx, enter, v, queue, false)
 		}
-		if err := a.blockedBy(ctx, v, other.view); err != nil {
-			return err
+		err = a.blockedBy(ctx, v, others[len(others)-1].view)
+		if err == nil && len(others) >= before {
+			err = scans.retry(ctx)
 		}
-		if err := a.outlast(ctx, other); err != nil {
+		before = min(before, len(others))
+		if err == nil {
+			err = a.outlast(ctx, others)
+		}
+		if err != nil && !errors.Is(err, errLookAgain) {
 			return err
 		}
 	}
@@ -125,34 +132,65 @@ func (a *call) leadingReaders(queue []ticket) (ids []string) {
 		if t.mode != Shared {
 			break
 		}
-		if t.Holder.ID != a.id {
+		if t.Holder.ID != a.id && !a.isOpen(t.view) {
 			ids = append(ids, t.Holder.ID)
 		}
 	}
 	return ids
 }
 
-// inTheWay returns the last of the tickets that the call must wait for, or nil.
-func (a *call) inTheWay(ahead []ticket) *ticket {
-	for _, t := range slices.Backward(ahead) {
-		if a.o.mode != Shared || t.mode != Shared {
-			return &t
+// inTheWay returns those of the tickets that the call must wait for.
+func (a *call) inTheWay(ahead []ticket) []ticket {
+	if a.o.mode == Shared {
+		return writersAmong(ahead)
+	}
+	return ahead
+}
+
+func writersAmong(tickets []ticket) []ticket {
+	return slices.DeleteFunc(slices.Clone(tickets), func(t ticket) bool { return t.mode == Shared })
+}
+
+// outlast waits until the last of the tickets is gone. With a watch, that costs nothing meanwhile.
+//
+// A waiter that polls must be quick at the front, but a crowd must not be. So it waits for the ticket
+// that is halfway to the front, at a pace that suits that distance, and then does the same for the rest.
+func (a *call) outlast(ctx context.Context, others []ticket) error {
+	ahead, last := others[:len(others)-1], others[len(others)-1]
+	if a.c.watcher != nil {
+		ahead = nil
+	}
+	turns := append(writersAmong(ahead), last) // readers pass together, and take little time
+	for guess := turns[(len(turns)-1)/2].view; len(turns) > 0; guess = nil {
+		half := (len(turns)-1) / 2
+		if err := a.awaitRemoval(ctx, a.behind(half), turns[half], guess); err != nil {
+			return err
 		}
+		turns = turns[half+1:]
 	}
 	return nil
 }
 
-// outlast waits until another ticket is gone or has expired. A reader also stops at each renewal of
-// the ticket, to find out whether it has been listed.
-func (a *call) outlast(ctx context.Context, other *ticket) error {
-	_, err := a.update(ctx, other.key, other.view, func(v *view) (*record, error) {
-		if a.isOpen(v) || a.o.mode == Shared && v.revision != other.revision {
+// errLookAgain ends the wait for a ticket that is still there.
+var errLookAgain = errors.New("a ticket has expired, or the waiter has been listed")
+
+// awaitRemoval waits until another ticket is gone. At each renewal of the ticket, a reader finds out
+// whether it has been listed.
+func (a *call) awaitRemoval(ctx context.Context, t *table, other ticket, guess *view) error {
+	seen := other.revision
+	_, err := t.update(ctx, other.key, guess, func(v *view) (*record, error) {
+		switch {
+		case v.Holder == nil:
 			return nil, errUnchanged
+		case a.isOpen(v):
+			return nil, errLookAgain
+		case a.o.mode == Shared && v.revision != seen:
+			seen = v.revision
+			if lock, err := a.read(ctx, a.name); err != nil || slices.Contains(lock.Readers, a.id) {
+				return nil, cmp.Or(err, errLookAgain)
+			}
 		}
-		if err := a.checkWait(a.obstacle); err != nil {
-			return nil, err
-		}
-		return nil, errWait
+		return nil, cmp.Or(a.checkWait(a.obstacle), errWait)
 	})
 	return err
 }
@@ -172,31 +210,44 @@ func (a *call) survey(ctx context.Context) (v *view, queue []ticket, err error) 
 
 // liveTickets returns the queue after deleting its expired tickets. Such a ticket may have been renewed
 // since the scan, so it counts as gone only when a compare-and-swap has deleted it.
+//
+// If many waiters have died, many others notice it at once. Only the one that deletes the first ticket
+// goes on to the rest.
 func (a *call) liveTickets(ctx context.Context) ([]ticket, error) {
 	queue, err := a.tickets(ctx)
-	if err != nil {
-		return nil, err
-	}
 	var expired []*ticket
 	for i := range queue {
 		if a.isOpen(queue[i].view) {
 			expired = append(expired, &queue[i])
 		}
 	}
-	err = parallel(a.rt, len(expired), func(i int) (err error) {
-		t := expired[i]
-		t.view, err = a.update(ctx, t.key, t.view, func(v *view) (*record, error) {
-			if v.revision == "" || !a.isOpen(v) {
-				return nil, errUnchanged
-			}
-			return nil, nil // deletes the ticket
+	won := false
+	if len(expired) > 0 {
+		won, err = a.deleteExpired(ctx, expired[0])
+	}
+	if won {
+		err = parallel(a.rt, len(expired)-1, func(i int) error {
+			_, err := a.deleteExpired(ctx, expired[1+i])
+			return err
 		})
-		return err
-	})
+	}
 	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(queue, func(t ticket) bool { return t.Holder == nil }), nil
+}
+
+// deleteExpired deletes t unless it is gone or has been renewed, and updates t.view. It reports false
+// after an error, or if another client was faster.
+func (a *call) deleteExpired(ctx context.Context, t *ticket) (won bool, err error) {
+	t.view, err = a.update(ctx, t.key, t.view, func(v *view) (*record, error) {
+		won = v.revision != ""
+		if !won || !a.isOpen(v) {
+			return nil, errUnchanged
+		}
+		return nil, nil // deletes the ticket
+	})
+	return won && err == nil, err
 }
 
 // tickets returns the stored tickets in the order of the queue.

@@ -150,6 +150,11 @@ func TestWaitersDoNotWriteRecordOfExclusiveHolder(t *testing.T) {
 			holder.store.takeCalls()
 			s := newStore(holder.store.Store)
 			s.caps = caps
+			var waiters []*lock.Client
+			for range 4 {
+				waiters = append(waiters, newClient(t, s, cfg))
+				wantHeld(t, waiters[len(waiters)-1])
+			}
 			s.set(func(c call) effect {
 				if c.key == "k" && (c.op == "cas" || c.op == "delete") {
 					t.Error("a waiter wrote the lock's record")
@@ -158,8 +163,8 @@ func TestWaitersDoNotWriteRecordOfExclusiveHolder(t *testing.T) {
 			})
 			ctx := within(t, 10*renewEvery+time.Second)
 			var all sync.WaitGroup
-			for _, opt := range []lock.Option{shared(), lock.WithMode(lock.Exclusive), lock.WithWaitLimit(0), lock.WithWaitLimit(time.Second)} {
-				c := newClient(t, s, cfg)
+			for i, opt := range []lock.Option{shared(), lock.WithMode(lock.Exclusive), lock.WithWaitLimit(0), lock.WithWaitLimit(time.Second)} {
+				c := waiters[i]
 				all.Go(func() {
 					for ; ctx.Err() == nil; time.Sleep(rand.N(time.Second)) {
 						_, _ = c.Acquire(ctx, "k", opt)
@@ -355,7 +360,7 @@ func TestClientWithoutFairPassesQueueAndLeavesItAlone(t *testing.T) {
 		putTicket(t, a.store.Store, 1, "x", lock.Exclusive)
 		putTicket(t, a.store.Store, 2, "y", lock.Exclusive)
 		mustAcquire(t, a.Client, "k", lock.WithWaitLimit(0))
-		wantCalls(t, a.store, "a try", "get", "cas")
+		wantCalls(t, a.store, "a try", "cas")
 		if got := waiters(t, newFairClient(t, a.store.Store, "b").Client); got != "x y" {
 			t.Errorf("the queue is %q", got)
 		}
@@ -676,4 +681,42 @@ func TestReleaseWaitsForRemovalOfTicket(t *testing.T) {
 		mustRelease(t, waiting.lease)
 		wantKeys(t, mem, "k")
 	})
+}
+
+// A ticket lasts 30 s with any longer TTL, so its renewals must be repeated as for a lease of 30 s.
+func TestTicketSurvivesOutageWithLongTTL(t *testing.T) {
+	for _, ttl := range []time.Duration{30 * time.Second, 2 * time.Minute, time.Hour} {
+		run(t, ttl.String(), func(t *testing.T) {
+			s := newRemote()
+			holder := newClient(t, s.Store, fair(config("holder")))
+			mustAcquire(t, holder, "k")
+			startAcquire(t.Context(), newClient(t, s, lock.Config{TTL: ttl, Fair: true}), "k")
+			time.Sleep(10 * time.Second) // until just before its first renewal
+			before := inspect(t, holder).Queue[0].ID
+			s.silent.Store(true)
+			time.Sleep(14 * time.Second)
+			s.silent.Store(false)
+			time.Sleep(time.Minute)
+			if queue := inspect(t, holder).Queue; len(queue) != 1 || queue[0].ID != before {
+				t.Errorf("the waiter had the id %s, and the queue is %+v", before, queue)
+			}
+		})
+	}
+}
+
+func TestForceReleaseRemovesTicketsOfFreeLock(t *testing.T) {
+	for _, dead := range []int{1, 3} {
+		run(t, fmt.Sprint(dead), func(t *testing.T) {
+			a := newFairClient(t, memory.New(), "a")
+			for i, owner := range permits(dead) {
+				putTicket(t, a.store.Store, i+1, owner, modes[i%2])
+			}
+			info := inspect(t, a.Client)
+			later := putTicket(t, a.store.Store, 9, "later", lock.Exclusive)
+			if err := a.ForceRelease(t.Context(), info); err != nil {
+				t.Error(err)
+			}
+			wantKeys(t, a.store.Store, later)
+		})
+	}
 }

@@ -20,9 +20,10 @@ import (
 type repeater struct {
 	name string // of the lock
 	cfg  *Config
+	ttl  time.Duration // of the leases that depend on its requests
 	link *link
 	// failure is why a request had to be repeated, or nil if there has been an answer since.
-	failure atomic.Pointer[error]
+	failure *atomic.Pointer[error]
 }
 
 // A link is a client's store, and what its repeaters have learned about it.
@@ -164,7 +165,7 @@ func (r *repeater) awaitRepeat(ctx, inFlight context.Context, began, sentAt time
 	rt, gap := r.cfg.Runtime, r.cfg.repeatGap()
 	var pause time.Duration
 	switch failed := rt.Sleep(inFlight, began+r.nextRepeat(sentAt-began)-rt.Now()) != nil; {
-	case failed && sentAt-began > r.cfg.TTL+r.cfg.PollEvery: // too late for a renewal or a timely takeover
+	case failed && sentAt-began > r.ttl+r.cfg.PollEvery: // too late for a renewal or a timely takeover
 		pause = jitter(rt, max(gap, r.cfg.PollEvery))
 	case failed:
 		pause = jitter(rt, gap>>max(0, quickRetries-copies))
@@ -192,7 +193,7 @@ const quickRetries = 5
 // been slow gets no copy within two of its round trips.
 func (r *repeater) nextRepeat(last time.Duration) time.Duration {
 	const growth = 4 // of the time between the first copies, which matters for a long TTL
-	fifth := max(r.cfg.TTL/5, 1)
+	fifth := max(r.ttl/5, 1)
 	next := min(growth*last, (last/fifth+1)*fifth)
 	roundTrip, _ := r.link.lastAnswer()
 	return max(next, last+r.cfg.repeatGap(), 2*roundTrip)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,7 +23,7 @@ func IsAuxiliary(key string) bool {
 }
 
 // A session is the access to one lock for one call of the Client, and for the lease that it returns.
-// It puts the core on top of a repeater, and gives it a way to wait.
+// It puts the core on top of a repeater, and gives it a backoff.
 type session struct {
 	*table
 	c        *Client
@@ -45,41 +46,27 @@ func (c *Client) newSession(name string) (*session, error) {
 		return nil, err
 	}
 	s := &session{c: c, name: name, began: c.rt.Now(), deadline: never}
-	s.repeater = &repeater{name: name, cfg: &c.cfg, link: &c.link}
-	s.table = &table{store: s.repeater, rt: c.rt, cfg: &c.cfg, seen: &c.seen, wait: s.awaitChange}
+	s.repeater = &repeater{name: name, cfg: &c.cfg, ttl: c.cfg.TTL, link: &c.link, failure: new(atomic.Pointer[error])}
+	s.table = s.behind(0)
 	return s, nil
+}
+
+// behind returns a table for a client that has to let a number of others go first, and so polls less often.
+func (s *session) behind(others int) *table {
+	pace := func() pacer { return s.newBackoff(max(0, others)) }
+	return &table{store: s.repeater, rt: s.c.rt, cfg: &s.c.cfg, seen: &s.c.seen, pace: pace}
+}
+
+// forLease returns a table whose requests are repeated often enough for a lease of ttl.
+func (s *session) forLease(ttl time.Duration) *table {
+	t, r := *s.table, *s.repeater
+	r.ttl = ttl
+	t.store = &r
+	return &t
 }
 
 // dir returns the directory of the lock below queuePrefix or readersPrefix.
 func (s *session) dir(prefix string) string { return prefix + url.PathEscape(s.name) + "/" }
-
-// awaitChange is table.wait. It returns at the deadline too.
-func (s *session) awaitChange(ctx context.Context, key string, v *view) (*view, error) {
-	until := min(v.openAt, s.deadline)
-	if s.c.watcher != nil {
-		switch next, err := s.watch(ctx, key, v, until); {
-		case err == nil:
-			return next, nil
-		case !errors.Is(err, errWatchFailed):
-			return nil, err
-		}
-	}
-	// A short wait suggests a lock that changes hands quickly, so the first polls are quick too.
-	const quickest = 64 // times as often as PollEvery
-	now := s.rt.Now()
-	next := now + jitter(s.rt, min(s.cfg.PollEvery, max(s.cfg.PollEvery/quickest, (now-s.began)/2)))
-	roundTrip, _ := s.c.link.lastAnswer()
-	if lastChance := s.deadline - s.cfg.instant() - 2*roundTrip; now < lastChance {
-		next = min(next, lastChance)
-	}
-	if s.rt.Sleep(ctx, min(next, until)-now) != nil {
-		return nil, interrupted(ctx)
-	}
-	if until <= next {
-		return v, nil
-	}
-	return nil, nil
-}
 
 var errWatchFailed = errors.New("the watch failed, or lags behind")
 
@@ -91,7 +78,9 @@ func (s *session) watch(ctx context.Context, key string, v *view, until time.Dur
 	defer stop()
 	stored, err := s.c.watcher.Wait(limited, key, v.revision)
 	switch {
-	case err == nil || errors.Is(err, ErrNotFound):
+	case err == nil:
+	case errors.Is(err, ErrNotFound): // if that is old news, a write conflicts or a scan finds the key
+		return &view{}, nil
 	case limited.Err() == nil:
 		return nil, errWatchFailed
 	case s.rt.Now() >= until:
@@ -100,7 +89,7 @@ func (s *session) watch(ctx context.Context, key string, v *view, until time.Dur
 		return nil, nil
 	}
 	// A watch may also report an old version. So it is believed only about a renewal or a release
-	// by the holder of v. Anything else is read.
+	// by the holder of v. Any other holder might be named in an error, and is read.
 	if r, err := decodeRecord(stored.Value); err == nil && r.Beat > v.Beat && (r.Holder == nil || r.names(v.Holder.ID)) {
 		return s.observe(key, &view{record: r, revision: stored.Revision}), nil
 	}

@@ -374,13 +374,14 @@ func TestSharedGrantWaitsForRenewalInFlight(t *testing.T) {
 	}
 }
 
-// The list has the readers that came since the last multiple of 16 of the token, and the live ones.
+// The reader that makes the list 16 long drops those that have left.
 func TestSharedListOfReadersIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, mem := newTestClients(t, "stays passes")
 		stays := mustAcquire(t, p[0].Client, "k", shared())
 		for range 50 {
 			once(t, p[1].Client, shared())
+			synctest.Wait()
 			var r struct{ Readers []string }
 			if err := json.Unmarshal([]byte(stored(mem, "k")), &r); err != nil || len(r.Readers) > 17 {
 				t.Fatalf("%d readers are listed: %v", len(r.Readers), err)
@@ -511,6 +512,7 @@ func TestWaiterEvictsDeadReaderWithoutTheRecord(t *testing.T) {
 			mustAcquire(t, p[0].Client, "k", shared(), lock.WithManualRenewal())
 			id := inspect(t, p[0].Client).Holders[0].ID
 			key := readerKey(id)
+			wantHeld(t, p[1].Client)
 			var writes []string
 			p[1].store.set(func(c call) effect {
 				if c.op != "cas" && c.op != "delete" {

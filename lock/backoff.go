@@ -1,0 +1,119 @@
+package lock
+
+// This file has the one rule for a client that makes no progress: it waits longer each time. A poll that
+// finds the key still taken, a write that loses a race, and an answer that proves stale are all alike.
+// So whatever the store answers, and however many clients want a lock, each soon sends about one request
+// in every Config.PollEvery. Requests that get no answer at all are the business of repeat.go.
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// A backoff paces one loop of requests. A client that has made progress begins with a new one.
+type backoff struct {
+	s       *session
+	window  time.Duration // the last pause was between half of this and all of it
+	retried bool
+	waited  bool // it has paused or watched since the last conflict
+	// busy is set while the key keeps changing hands. It is then not watched, or a crowd would wake at
+	// every release, and all of it would write.
+	busy      bool
+	pausedFor *holder // of the key before the pause that has just ended, or nil
+}
+
+// newBackoff returns the backoff of a client that has to let a number of others go first. Each of them
+// reads and writes twice, so the first pause is that much longer.
+func (s *session) newBackoff(ahead int) *backoff {
+	b := &backoff{s: s}
+	turn := 2 * b.shortest()
+	b.window = min(time.Duration(ahead), s.cfg.PollEvery/turn+1) * turn
+	return b
+}
+
+// shortest returns the window of a first pause: the time in which another client can read and write.
+func (b *backoff) shortest() time.Duration {
+	const quickest = 256 // times as often as PollEvery, for a store that answers at once
+	roundTrip, _ := b.s.c.link.lastAnswer()
+	return max(2*roundTrip, b.s.cfg.PollEvery/quickest, time.Microsecond)
+}
+
+// pause sleeps longer than the last time, but at most for PollEvery. It ends in time for a last try before
+// the call's deadline. It reports whether it has ended at the time until instead.
+//
+// A crowd must thin out quickly, so the pauses double while the key is busy. Otherwise they grow by a
+// third. With more, a waiter in a queue would oversleep by more than those behind it can make up for.
+func (b *backoff) pause(ctx context.Context, until time.Duration) (reached bool, err error) {
+	s := b.s
+	b.waited = true
+	growth := b.window / 3
+	if b.busy {
+		growth = b.window
+	}
+	b.window = min(max(b.window+growth, b.shortest()), s.cfg.PollEvery)
+	now := s.rt.Now()
+	end := now + jitter(s.rt, b.window)
+	if lastChance := s.deadline - s.cfg.instant() - b.shortest(); now < lastChance {
+		end = min(end, lastChance)
+	}
+	if s.rt.Sleep(ctx, min(end, until)-now) != nil {
+		return false, interrupted(ctx)
+	}
+	return until <= end, nil
+}
+
+// retry is called before something is done again that has failed. It pauses, except for the first time:
+// one failure may only mean that a guess was wrong, or that a write has met its own copy.
+func (b *backoff) retry(ctx context.Context) error {
+	if !b.retried {
+		b.retried = true
+		return nil
+	}
+	b.busy = true
+	until := never
+	if b.s.rt.Now() < b.s.deadline {
+		until = b.s.deadline
+	}
+	_, err := b.pause(ctx, until)
+	return err
+}
+
+// awaitRetry implements pacer.
+func (b *backoff) awaitRetry(ctx context.Context, v *view) (*view, error) {
+	first, waited := !b.retried, b.waited
+	b.waited = false
+	switch {
+	case first:
+		return v, b.retry(ctx)
+	case v != nil && !b.s.isOpen(v) && waited: // the wait for this holder will be the pause
+		b.busy = true
+		return v, nil
+	case v != nil:
+		b.pausedFor = v.Holder
+	}
+	return nil, b.retry(ctx) // v is old after the pause
+}
+
+// awaitChange implements pacer. It returns at the call's deadline too.
+func (b *backoff) awaitChange(ctx context.Context, key string, v *view) (*view, error) {
+	s := b.s
+	if b.pausedFor != nil {
+		b.busy = !v.names(b.pausedFor.ID)
+		b.pausedFor = nil
+	}
+	until := min(v.openAt, s.deadline)
+	if s.c.watcher != nil && !b.busy {
+		began := s.rt.Now()
+		if next, err := s.watch(ctx, key, v, until); !errors.Is(err, errWatchFailed) {
+			b.waited = true
+			b.busy = s.rt.Now()-began < max(b.window, b.shortest())
+			return next, err
+		}
+	}
+	b.pausedFor = v.Holder
+	if reached, err := b.pause(ctx, until); !reached {
+		return nil, err
+	}
+	return v, nil
+}

@@ -1,0 +1,107 @@
+package lock
+
+// This file finds out who keeps a call from the lock, for the HeldError and the Waiting hook.
+
+import (
+	"context"
+	"slices"
+)
+
+// blockedBy notes who is in the way of the call, given the lock's record and a ticket that comes first,
+// if there is one. It returns an error if the call may wait no longer.
+func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
+	switch {
+	case len(v.Readers) > 0:
+		if err := a.noteReader(ctx, v, ticket); err != nil {
+			return err
+		}
+	case v.Holder != nil:
+		a.noteObstacle(a.heldBy(v, v.Token))
+	default:
+		a.noteObstacle(a.reservedFor(ticket))
+	}
+	return a.checkWait(a.obstacle)
+}
+
+// noteReader is blockedBy for a record that lists readers. Only their keys tell whether they have left,
+// and a crowd of waiters must not keep reading those. So a call reads a few once in a ttl, to notice dead
+// readers. Only if it has to report who is in the way does it search the list, each time that is new.
+func (a *call) noteReader(ctx context.Context, v, ticket *view) error {
+	reported := a.deadline != never || a.cfg.Hooks.Waiting != nil && a.obstacle == nil
+	if news := reported && a.readToken != v.ReadToken; !news && a.rt.Now() < a.readAgainAt {
+		return nil
+	}
+	search := v.Readers
+	if !reported {
+		search = outermost(search)
+	}
+	readers, err := a.findReaders(ctx, search)
+	if err != nil {
+		return err
+	}
+	next := ticket
+	if v.Holder != nil {
+		next = v // a writer that is evicting the readers
+	}
+	held := a.reservedFor(next)
+	if len(readers) > 0 {
+		held = a.heldBy(readers[0], v.ReadToken)
+		if a.o.mode == Shared {
+			held.Writer = next.Holder.Owner
+		}
+	}
+	a.noteObstacle(held)
+	a.readToken = v.ReadToken
+	a.readAgainAt = a.rt.Now() + held.FreeIn
+	return a.evictExpired(ctx, readers)
+}
+
+// findReaders returns the keys of some of the readers ids that have not left, or none if all have. It
+// reads only a few keys at first, and twice as many in each further round trip.
+func (s *session) findReaders(ctx context.Context, ids []string) ([]*view, error) {
+	for batch := outermost(ids); len(batch) > 0; batch = ids[max(0, len(ids)-2*len(batch)):] {
+		keys, err := s.readerKeys(ctx, batch)
+		if keys = withHolders(keys); err != nil || len(keys) > 0 {
+			return keys, err
+		}
+		ids = without(ids, batch)
+		if len(ids) > 2*len(batch) { // the writer may have evicted the others by now
+			v, err := s.read(ctx, s.name)
+			if err != nil {
+				return nil, err
+			}
+			ids = without(ids, without(ids, v.Readers))
+		}
+	}
+	return nil, nil
+}
+
+// withHolders returns those of keys that have a holder.
+func withHolders(keys []*view) []*view {
+	return slices.DeleteFunc(slices.Clone(keys), func(v *view) bool { return v == nil || v.Holder == nil })
+}
+
+// noteObstacle remembers that held is in the way. The first time, it tells the Waiting hook.
+func (a *call) noteObstacle(held *HeldError) {
+	if hook := a.cfg.Hooks.Waiting; hook != nil && a.obstacle == nil && a.rt.Now() < a.deadline {
+		hook(held)
+	}
+	a.obstacle = held
+}
+
+// heldBy describes the holder of v, which is the key of the lock, of a reader or of a ticket.
+func (a *call) heldBy(v *view, token uint64) *HeldError {
+	firstSight := v.openAt >= a.began+v.Holder.ttl()
+	return &HeldError{
+		Name: a.name, Owner: v.Holder.Owner, Token: token, TTL: v.Holder.ttl(), FreeIn: max(0, v.openAt-a.rt.Now()),
+		NeedsWallClock: firstSight && (a.cfg.MaxClockSkew == 0 || v.Holder.ExpiresMillis == 0),
+	}
+}
+
+// reservedFor describes a free lock that the holder of v is about to take.
+func (a *call) reservedFor(v *view) *HeldError {
+	held := a.heldBy(v, 0)
+	held.Reserved = true
+	held.TTL = 0
+	return held
+}
