@@ -2,11 +2,13 @@ package docstore
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -21,13 +23,17 @@ const (
 // 2048. Source: "Usage and limits" in the Firestore documentation.
 const maxName = 1500
 
+// readablePrefix is how much is kept of a name that is too long, in bytes.
+const readablePrefix = 200
+
 // documentName maps a key to a unique document name that is valid in Firestore:
 // UTF-8, without a slash, not "." or "..", and not of the form __*__. A valid key
 // without percent signs, control characters or a leading "__" is unchanged.
-// Otherwise the offending bytes are percent-encoded.
+// Otherwise the offending bytes are percent-encoded. If that makes the name too long,
+// it is truncated and ends in "%-", which no other name has, and the SHA-256 of the key.
 func documentName(key string) (string, error) {
-	if key == "" {
-		return "", fmt.Errorf("%w: the key is empty", lock.ErrRefused)
+	if err := outcome.CheckKey(key, maxName); err != nil {
+		return "", err
 	}
 	var name strings.Builder
 	for i := 0; i < len(key); {
@@ -42,7 +48,8 @@ func documentName(key string) (string, error) {
 		i += size
 	}
 	if name.Len() > maxName {
-		return "", fmt.Errorf("%w: the key takes %d bytes as a document's name, more than %d", lock.ErrRefused, name.Len(), maxName)
+		prefix := strings.ToValidUTF8(name.String()[:readablePrefix], "")
+		return fmt.Sprintf("%s%%-%x", prefix, sha256.Sum256([]byte(key))), nil
 	}
 	return name.String(), nil
 }

@@ -1,7 +1,9 @@
 package docstore
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -21,21 +23,22 @@ func TestDocumentNames(t *testing.T) {
 	}
 }
 
-// A name must decode to its key, so that keys never collide, and must be valid in
-// Firestore, the strictest driver.
+// A name must decode to its key or end in its hash, so that keys never collide, and must be
+// valid in Firestore, the strictest driver.
 func FuzzDocumentName(f *testing.F) {
-	for _, key := range []string{"", "a/b", "%2F", ".", "..", "__id7__", "\xff\xfe", "é\u0301", "\x00", strings.Repeat("/", 600)} {
+	for _, key := range []string{"", "a/b", "%2F", ".", "..", "__id7__", "\xff\xfe", "é\u0301", "\x00", strings.Repeat("/", 600), strings.Repeat("語/", 300)} {
 		f.Add(key)
 	}
 	f.Fuzz(func(t *testing.T, key string) {
 		name, err := documentName(key)
 		if err != nil {
-			if !errors.Is(err, lock.ErrRefused) || key != "" && 3*len(key) <= maxName {
+			if !errors.Is(err, lock.ErrRefused) || key != "" && len(key) <= maxName {
 				t.Fatalf("%q: %v", key, err)
 			}
 			return
 		}
-		if back, err := url.PathUnescape(name); err != nil || back != key {
+		hashed := 3*len(key) > maxName && strings.HasSuffix(name, fmt.Sprintf("%%-%x", sha256.Sum256([]byte(key))))
+		if back, err := url.PathUnescape(name); !hashed && (err != nil || back != key) {
 			t.Fatalf("%q is mapped to %q, which decodes to %q (%v)", key, name, back, err)
 		}
 		reserved := strings.HasPrefix(name, "__") && strings.HasSuffix(name, "__")

@@ -93,7 +93,7 @@ type Config struct {
 	// NoSortKey says that the table has no sort key. It is needed only with Unchecked.
 	NoSortKey bool
 	// SortValue begins the sort key value of all lock items, which distinguishes them
-	// from the table's other items. The default is "lock".
+	// from the table's other items. It may have up to 79 bytes. The default is "lock".
 	SortValue string
 	// Unchecked makes Open skip its check of the table, which calls DescribeTable.
 	Unchecked bool

@@ -22,10 +22,13 @@ const (
 
 // DynamoDB's limits, in bytes. An item's size includes its attribute names.
 const (
-	maxKey       = 2048
-	maxSortValue = 1024
-	maxItem      = 400 << 10
+	maxKey     = 2048
+	maxSortKey = 1024
+	maxItem    = 400 << 10
 )
+
+// maxSortValue leaves room in a sort key for a slash and the 944 bytes that lock.Store requires after it.
+const maxSortValue = maxSortKey - 1 - 944
 
 type item = map[string]types.AttributeValue
 
@@ -36,7 +39,7 @@ func (s *Store) checkKey(key string) error {
 		return fmt.Errorf("%w: the key is not valid UTF-8", lock.ErrRefused)
 	}
 	_, sort := s.locate(key)
-	return cmp.Or(outcome.CheckKey(key, maxKey), outcome.CheckSize("its sort key", len(sort), maxSortValue))
+	return cmp.Or(outcome.CheckKey(key, maxKey), outcome.CheckSize("its sort key", len(sort), maxSortKey))
 }
 
 // checkSize rejects an item that exceeds DynamoDB's size limit.

@@ -5,12 +5,12 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/lockproof/lockproof/lock"
+	"github.com/lockproof/lockproof/backends/internal/outcome"
 )
 
-// maxEncodedKey limits an encoded key, in bytes. By default a server accepts 4096
-// bytes for a protocol line, which holds two subjects.
-const maxEncodedKey = 1024
+// maxKey limits a key, in bytes. Encoded, it may take three times as many. By default a server
+// accepts 4096 bytes for a protocol line, which also holds an inbox and the bucket's name, twice.
+const maxKey = 1024
 
 // emptyToken stands for an empty part of a key, which a subject must not have.
 const emptyToken = "="
@@ -20,8 +20,8 @@ const emptyToken = "="
 // "_" are unchanged; every other byte becomes "=" and two hexadecimal digits. For example,
 // "team/report" becomes "team.report" and "a.b" becomes "a=2Eb".
 func encodeKey(key string) (string, error) {
-	if key == "" {
-		return "", fmt.Errorf("%w: the key is empty", lock.ErrRefused)
+	if err := outcome.CheckKey(key, maxKey); err != nil {
+		return "", err
 	}
 	var b strings.Builder
 	b.Grow(len(key))
@@ -39,9 +39,6 @@ func encodeKey(key string) (string, error) {
 				fmt.Fprintf(&b, "=%02X", c)
 			}
 		}
-	}
-	if b.Len() > maxEncodedKey {
-		return "", fmt.Errorf("%w: the key takes %d bytes once encoded, more than %d", lock.ErrRefused, b.Len(), maxEncodedKey)
 	}
 	return b.String(), nil
 }

@@ -51,12 +51,12 @@ func TestDecodeKeyRejectsForeignNames(t *testing.T) {
 }
 
 func TestEncodeKeyLimitsLength(t *testing.T) {
-	for _, key := range []string{"", strings.Repeat("a", maxEncodedKey+1), strings.Repeat(" ", maxEncodedKey/3+1)} {
+	for _, key := range []string{"", strings.Repeat("a", maxKey+1), strings.Repeat(" ", maxKey+1)} {
 		if _, err := encodeKey(key); !errors.Is(err, lock.ErrRefused) {
 			t.Errorf("key of %d bytes: %v", len(key), err)
 		}
 	}
-	if _, err := encodeKey(strings.Repeat("a", maxEncodedKey)); err != nil {
+	if _, err := encodeKey(strings.Repeat(" ", maxKey)); err != nil {
 		t.Error(err)
 	}
 }
@@ -65,7 +65,7 @@ func TestEncodeKeyLimitsLength(t *testing.T) {
 func checkRoundTrip(t interface{ Fatalf(string, ...any) }, key string) {
 	encoded, err := encodeKey(key)
 	if err != nil {
-		if key != "" && 3*len(key) <= maxEncodedKey || !errors.Is(err, lock.ErrRefused) {
+		if key != "" && len(key) <= maxKey || !errors.Is(err, lock.ErrRefused) {
 			t.Fatalf("key %q: %v", key, err)
 		}
 		return

@@ -65,7 +65,7 @@ func (s *Store) Scan(ctx context.Context, dir string) (map[string]lock.Record, e
 }
 
 func (s *Store) scan(ctx context.Context, dir string) (map[string]lock.Record, error) {
-	if err := outcome.CheckDir(dir, maxEncodedKey); err != nil {
+	if err := outcome.CheckDir(dir, maxKey); err != nil {
 		return nil, err
 	}
 	name, err := s.prepare(ctx, dir)

@@ -153,12 +153,12 @@ func TestDocstoreForeignDocumentsAreRefused(t *testing.T) {
 func TestDocstoreInvalidKeysAreRefused(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, d docstoreDriver) {
 		store := openDocstore(t, d.fresh(t)(t, ""), d.config)
-		for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 1501), "too long when escaped": strings.Repeat("/", 501)} {
+		for name, key := range map[string]string{"empty": "", "too long": strings.Repeat("k", 1501)} {
 			if _, err := store.CompareAndSwap(t.Context(), key, "", nil); !errors.Is(err, lock.ErrRefused) || len(err.Error()) > 1000 {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		for _, key := range []string{strings.Repeat("é", 750), ".", "..", "__", "____", "__a__", "__id7__", "a\xffb"} {
+		for _, key := range []string{strings.Repeat("é", 750), strings.Repeat("/", 1500), ".", "..", "__", "____", "__a__", "__id7__", "a\xffb"} {
 			revision, err := store.CompareAndSwap(t.Context(), key, "", []byte(key))
 			if err != nil {
 				t.Errorf("key %q: %v", key, err)

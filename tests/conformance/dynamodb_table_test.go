@@ -114,12 +114,12 @@ func describeTable(t *testing.T, client *sdk.Client, name string) *types.TableDe
 
 func TestDynamoDBConfigsAreValidated(t *testing.T) {
 	for says, config := range map[string]dynamodb.Config{
-		"Config.Table is empty":               {},
-		`must not be called "revision"`:       {Table: "t", PartitionKey: "revision"},
-		`must not be called "value"`:          {Table: "t", SortKey: "value"},
-		`are both "k"`:                        {Table: "t", PartitionKey: "k", SortKey: "k"},
-		"Config.NoSortKey excludes":           {Table: "t", NoSortKey: true, SortValue: "v"},
-		"SortValue has 1025 bytes, more than": {Table: "t", SortKey: "sk", SortValue: strings.Repeat("v", 1025)},
+		"Config.Table is empty":                {},
+		`must not be called "revision"`:        {Table: "t", PartitionKey: "revision"},
+		`must not be called "value"`:           {Table: "t", SortKey: "value"},
+		`are both "k"`:                         {Table: "t", PartitionKey: "k", SortKey: "k"},
+		"Config.NoSortKey excludes":            {Table: "t", NoSortKey: true, SortValue: "v"},
+		"SortValue has 80 bytes, more than 79": {Table: "t", SortKey: "sk", SortValue: strings.Repeat("v", 80)},
 	} {
 		if _, err := dynamodb.Open(t.Context(), nil, config); !errors.Is(err, lock.ErrRefused) || !strings.Contains(err.Error(), says) {
 			t.Errorf("want %q, got %v", says, err)

@@ -322,7 +322,7 @@ func TestWaitsOnManyKeysLimitConsumers(t *testing.T) {
 // The key is part of the subject of the request that creates the consumer.
 func TestWaitOnLongestKey(t *testing.T) {
 	store, js := fresh(t, shared)
-	key := strings.Repeat("k", 1024)
+	key := strings.Repeat(" ", 1024) // each takes three bytes there
 	revision := storetest.Create(t, store, key)
 	done := storetest.StartWait(t.Context(), store, key, revision)
 	storetest.Eventually(t, "a consumer", func() bool { return consumers(t, js) == 1 })
