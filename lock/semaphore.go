@@ -19,7 +19,7 @@ func (c *Client) AcquireAny(ctx context.Context, names []string, opts ...Option)
 		return nil, fmt.Errorf("acquire any lock: no names: %w", ErrRefused)
 	}
 	for _, name := range names {
-		if err := checkName(name); err != nil {
+		if err := CheckName(name); err != nil {
 			return nil, fmt.Errorf("acquire lock %q: %w", name, err)
 		}
 	}

@@ -3,24 +3,9 @@ package lock
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 )
-
-// The keys of a lock, apart from its own, are in these directories.
-const (
-	queuePrefix   = "lockproof-queue/"
-	readersPrefix = "lockproof-readers/"
-)
-
-// IsAuxiliary reports whether a key of the store is the ticket of a waiter or the lease of a reader,
-// and so not the name of a lock.
-func IsAuxiliary(key string) bool {
-	return strings.HasPrefix(key, queuePrefix) || strings.HasPrefix(key, readersPrefix)
-}
 
 // A session is the access to one lock for one call of the Client, and for the lease that it returns.
 // It puts the core on top of a repeater, and gives it a backoff.
@@ -33,16 +18,8 @@ type session struct {
 	deadline time.Duration // the end of the wait limit, or never
 }
 
-// checkName returns an error that matches ErrRefused if name cannot be that of a lock.
-func checkName(name string) error {
-	if name == "" || IsAuxiliary(name) {
-		return fmt.Errorf("%w: the name is empty, or begins with %q or %q", ErrRefused, queuePrefix, readersPrefix)
-	}
-	return nil
-}
-
 func (c *Client) newSession(name string) (*session, error) {
-	if err := checkName(name); err != nil {
+	if err := CheckName(name); err != nil {
 		return nil, err
 	}
 	s := &session{c: c, name: name, began: c.rt.Now(), deadline: never}
@@ -64,9 +41,6 @@ func (s *session) forLease(ttl time.Duration) *table {
 	t.store = &r
 	return &t
 }
-
-// dir returns the directory of the lock below queuePrefix or readersPrefix.
-func (s *session) dir(prefix string) string { return prefix + url.PathEscape(s.name) + "/" }
 
 var errWatchFailed = errors.New("the watch failed, or lags behind")
 

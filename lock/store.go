@@ -27,8 +27,12 @@ type Record struct {
 //
 // A key is a non-empty string, which may have any printable characters, slashes included. Two
 // keys are the same only if their bytes are. A value is any bytes, or none, and is returned
-// exactly as it was written. A store may refuse a key or a value that is too long for it,
-// but must not cut it short. It must neither keep nor change a caller's slice.
+// exactly as it was written. A store must neither keep nor change a caller's slice.
+//
+// A store must accept every key of up to 1024 bytes that has up to 944 after its last slash,
+// however it encodes the characters. Otherwise a name could work until a client has to wait (see
+// [CheckName]). It may refuse a longer key, or a value that is too long for it, but must not cut
+// either short.
 //
 // The methods are called concurrently. Each takes effect atomically, at one moment, and
 // all clients see the same order. A call that hangs must not block the others, because the

@@ -37,6 +37,7 @@ func bugs(stop <-chan struct{}) []bug {
 		{"deleted key stays readable", "delete-then-get", func() lock.Store { return &readsDeleted{Store: memory.New()} }},
 		{"accepts the empty key", "empty-key-refused", func() lock.Store { return prefixed{memory.New()} }},
 		{"folds case", "keys-independent", func() lock.Store { return caseInsensitive{memory.New()} }},
+		{"limits keys after escaping them", "long-keys", func() lock.Store { return escapedLimit{memory.New()} }},
 		{"truncates values at a zero byte", "values-unchanged", func() lock.Store { return cStrings{memory.New()} }},
 		{"keeps the caller's buffer", "buffers-not-shared", func() lock.Store { return newPerKeyCounter() }},
 		{"checks, then writes", "no-lost-update", func() lock.Store { return &checkThenWrite{Store: memory.New()} }},
@@ -63,6 +64,16 @@ type blindWrites struct{ *memory.Store }
 func (s blindWrites) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
 	if _, err := s.Get(ctx, key); old != "" && err == nil {
 		return s.Put(ctx, key, value)
+	}
+	return s.Store.CompareAndSwap(ctx, key, old, value)
+}
+
+// escapedLimit allows 1024 bytes for a key, of which each percent sign takes three.
+type escapedLimit struct{ *memory.Store }
+
+func (s escapedLimit) CompareAndSwap(ctx context.Context, key string, old lock.Revision, value []byte) (lock.Revision, error) {
+	if len(key)+2*strings.Count(key, "%") > 1024 {
+		return "", lock.ErrRefused
 	}
 	return s.Store.CompareAndSwap(ctx, key, old, value)
 }

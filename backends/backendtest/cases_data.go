@@ -21,6 +21,11 @@ var dataCases = []Case{
 		run:       keysIndependent,
 	},
 	{
+		Name:      "long-keys",
+		Guarantee: "Every method accepts a key of 1024 bytes that has up to 944 after its last slash, whatever its characters.",
+		run:       longKeys,
+	},
+	{
 		Name:      "values-unchanged",
 		Guarantee: "Values round-trip byte for byte: empty, with zero bytes, not valid UTF-8, 64 KiB.",
 		run:       valuesUnchanged,
@@ -81,6 +86,40 @@ func keysIndependent(e *env) {
 			next := written[i+1]
 			e.at("key %q after the delete of %q", next.key, v.key).checkStored(next)
 		}
+	}
+}
+
+// longKeys uses the longest keys of a lock, in characters that a store may have to escape. The keys of
+// a pair differ only in their last byte.
+func longKeys(e *env) {
+	const maxKey, maxLast = 1024, 944
+	for _, fill := range []string{"n", ".", "%"} {
+		for _, last := range []int{1, maxLast} {
+			e := e.at("%q with %d bytes after the last slash", fill, last)
+			dir := e.Prefix + "/" + e.id + "/"
+			dir += strings.Repeat(fill, max(0, maxKey-len(dir)-len("/")-last)) + "/"
+			stem := dir + strings.Repeat(fill, last-1)
+			pair := []version{e.create(e.track(stem+"a"), "one"), e.create(e.track(stem+"b"), "two")}
+			for _, v := range pair {
+				checkReadable(e, dir, v)
+				e.delete(v)
+			}
+		}
+	}
+}
+
+// checkReadable checks that Get returns v, and so do Wait and a Scan of dir if the store has them.
+func checkReadable(e *env, dir string, v version) {
+	e.checkStored(v)
+	if watcher, ok := e.store.(lock.Watcher); ok {
+		record, err := watcher.Wait(e.ctx, v.key, "")
+		e.must(err, "wait")
+		e.at("wait").checkRecord(record, v)
+	}
+	if lock.CanScan(e.store) == nil {
+		found, err := e.store.(lock.Scanner).Scan(e.ctx, dir)
+		e.must(err, "scan")
+		e.at("scan").checkRecord(found[v.key], v)
 	}
 }
 

@@ -168,6 +168,11 @@ func (o *options) validate(given func(flag string) bool) error {
 	case o.conflictCode < 0 || o.conflictCode > 255:
 		return fmt.Errorf("--conflict-exit-code is %d and must be between 0 and 255", o.conflictCode)
 	}
+	for _, name := range o.lockNames() { // a later permit is tried only when the others are in use
+		if err := lock.CheckName(name); err != nil {
+			return fmt.Errorf("--lock: %w", err)
+		}
+	}
 	if o.owner == "" {
 		host, _ := os.Hostname() // the owner is informational, so an empty host is fine
 		o.owner = fmt.Sprintf("%s/%d", host, os.Getpid())

@@ -50,16 +50,16 @@ func TestWarnings(t *testing.T) {
 	holder.wait(t)
 }
 
-// NATS accepts this name, but not the longer keys of its queue.
-func TestOnlyFairNeedsQueue(t *testing.T) {
+// A name is refused while its lock is free if it would be too long once a job has to wait, or to take
+// a later permit.
+func TestLongNameIsRefusedAtOnce(t *testing.T) {
 	t.Parallel()
-	s, name := startNATS(t), strings.Repeat("n", 1024)
-	plain := start(t, s.flags("", "--lock", name, "--", "true")...)
-	if plain.want(t, exitOK); strings.Contains(plain.stderr.String(), "queue") {
-		t.Errorf("without --fair: %s", &plain.stderr)
-	}
-	fair := start(t, s.flags("", "--lock", name, "--fair", "--", "true")...)
-	if fair.want(t, exitInternal); !strings.Contains(fair.stderr.String(), "read the queue") {
-		t.Errorf("with --fair: %s", &fair.stderr)
+	s, longest := startNATS(t), strings.Repeat("語", 104)+"12345678"
+	start(t, s.flags("", "--lock", longest, "--fair", "--", "true")...).want(t, exitOK)
+	for _, flags := range [][]string{{"--lock", longest + "9"}, {"--lock", longest, "--semaphore", "2"}} {
+		p := start(t, s.flags("", append(flags, "--", "true")...)...)
+		if p.want(t, exitInternal); !strings.Contains(p.stderr.String(), "more than 944") {
+			t.Error(&p.stderr)
+		}
 	}
 }

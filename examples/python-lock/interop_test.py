@@ -288,6 +288,11 @@ class Interoperation(unittest.TestCase):
         self.finish(self.go())
         self.assertEqual(self.record(), {"v": 3, **record, "token": 9})
 
+    def test_bad_name_is_refused(self):
+        redislock.Lock(CLIENT, "語" * 104 + "12345678")
+        for name in "", "語" * 105, "lockproof-queue/a":
+            self.assertRaises(ValueError, redislock.Lock, CLIENT, name)
+
     def test_bad_record_is_refused(self):
         for record in {"v": 2}, {"v": 4}, {"token": 2**63}, {"token": 1, "holder": {"id": "a", "ttl_ms": 0}}:
             self.store(self.name, **record)

@@ -24,6 +24,7 @@ import urllib.parse
 import redis
 
 VERSION = 3
+MAX_NAME = 944
 MAX_TOKEN = 2**63 - 1
 MAX_TTL_MS = 366 * 24 * 3600 * 1000
 MAX_TICKET_TTL = 30  # a dead waiter delays the others for this long
@@ -77,6 +78,8 @@ class Lock:
         self.fair = fair
         self.store = Store(client, namespace, ttl, drift)
         escaped = urllib.parse.quote(name, safe="$&+:=@")
+        if not 1 <= len(escaped) <= MAX_NAME or name.startswith(("lockproof-readers/", "lockproof-queue/")):
+            raise ValueError(f"name must have 1 to {MAX_NAME} bytes once escaped, and not be the key of a reader or waiter")
         self.readers = f"lockproof-readers/{escaped}/"
         self.queue = f"lockproof-queue/{escaped}/"
 

@@ -71,6 +71,9 @@ func New(store lock.Store, name string, cfg Config) (*Election, error) {
 	if store == nil || name == "" {
 		return nil, errors.New("election: New needs a Store and a name")
 	}
+	if err := lock.CheckName(name); err != nil {
+		return nil, fmt.Errorf("election %q: %w", name, err)
+	}
 	cfg = cfg.WithDefaults()
 	client, err := lock.New(guardedStore{store}, cfg.Lock)
 	if err != nil {

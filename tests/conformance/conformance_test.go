@@ -41,6 +41,7 @@ func TestAllBackends(t *testing.T) {
 				{"takeover by tries", testTakeoverByTries},
 				{"goroutines", testGoroutines},
 				{"readers", testReaders},
+				{"longest names", testLongestNames},
 				{"prune", testPrune},
 				{"release with lease context", testReleaseWithLeaseContext},
 				{"exit after close", testExitAfterClose},
