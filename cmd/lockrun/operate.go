@@ -75,8 +75,9 @@ func operatorCommands() []*cobra.Command {
 	inspect := o.command(o.inspect, &cobra.Command{
 		Use:   "inspect --backend NAME --lock NAME [flags]",
 		Short: "Show the holders, waiters and data of a lock",
-		Long: `Inspect shows the holders, waiters and data of a lock, or of each permit of a
-semaphore. It exits with 1 if neither exists.`,
+		Long: `Inspect shows the holders, waiters and data of a lock. For a semaphore it also
+lists the permits, each of which is a lock. It exits with 1 if there is no such
+lock.`,
 		Example: "  lockrun inspect --backend nats --lock nightly",
 	})
 	release := o.command(o.forceRelease, &cobra.Command{
@@ -186,11 +187,17 @@ func readAll(ctx context.Context, client clients, names []string) ([]lockView, e
 }
 
 func (o *operator) inspect(ctx context.Context, client clients, out io.Writer) error {
-	info, err := o.read(ctx, client)
-	if _, missing := errors.AsType[*exitError](err); missing {
-		return o.inspectSemaphore(ctx, client, out, err)
-	} else if err != nil {
+	info, readErr := o.read(ctx, client)
+	_, missing := errors.AsType[*exitError](readErr)
+	if readErr != nil && !missing {
+		return readErr
+	}
+	permits, err := o.otherPermits(ctx, client, missing)
+	if err != nil {
 		return err
+	}
+	if missing && len(permits) == 0 {
+		return readErr
 	}
 	writer, err := client.waitingWriter(ctx, o.lock)
 	if err != nil {
@@ -203,28 +210,26 @@ func (o *operator) inspect(ctx context.Context, client clients, out io.Writer) e
 	}
 	view := viewOf(info)
 	view.Waiters = slices.Insert(view.Waiters, 0, first...)
+	if len(permits) > 0 {
+		view.Permits = slices.Insert(permits, 0, viewOf(info))
+	}
 	return o.print(out, view, view.details())
 }
 
-// inspectSemaphore shows the permits that have been used under the lock's name. It returns
-// notFound if there are none, or if the store cannot list them.
-func (o *operator) inspectSemaphore(ctx context.Context, client clients, out io.Writer, notFound error) error {
-	names, err := client.List(ctx, o.lock+".")
+// otherPermits returns the permits after the first that have been used under the lock's name, or none
+// if the store cannot list them. A list may read the whole store, so it is spared a lock that exists and
+// has no second permit.
+func (o *operator) otherPermits(ctx context.Context, client clients, firstIsMissing bool) ([]lockView, error) {
+	others := permitNames(o.lock, maxPermits)[1:]
+	second, err := client.Inspect(ctx, others[0])
+	var listed []string
+	if err == nil && (firstIsMissing || second.Revision != "") {
+		listed, err = client.List(ctx, o.lock+".")
+	}
 	if err != nil && !errors.Is(err, lock.ErrRefused) {
-		return err
+		return nil, err
 	}
-	used := slices.DeleteFunc(permitNames(o.lock, maxPermits), func(name string) bool { return !slices.Contains(names, name) })
-	if len(used) == 0 {
-		return notFound
-	}
-	permits, err := readAll(ctx, client, used)
-	if err != nil {
-		return err
-	}
-	// A waiter has a ticket for each permit.
-	longest := slices.MaxFunc(permits, func(a, b lockView) int { return len(a.Waiters) - len(b.Waiters) })
-	view := semaphoreView{Name: o.lock, Permits: permits, Waiters: longest.Waiters}
-	return o.print(out, view, view.details())
+	return readAll(ctx, client, slices.DeleteFunc(others, func(name string) bool { return !slices.Contains(listed, name) }))
 }
 
 func (o *operator) prune(ctx context.Context, client clients, out io.Writer) error {

@@ -175,16 +175,45 @@ func TestOperateInspectSemaphore(t *testing.T) {
 		holders := []*contender{f.hold("--semaphore=2 --owner=p"), f.hold("--semaphore=2 --owner=q")}
 		f.start("--semaphore=2 --owner=first")
 		f.start("--semaphore=2 --owner=second")
-		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Semaphore "a" has used 2 permits.
-LOCK  TOKEN  WAITERS  RENEWED  STATE
-a.0       1        2       0s  held by "p"
-a.1       1        2       0s  held by "q"
+		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Lock "a" is held by "p". Its last token is 1.
+holder `+f.holderID("a")+`: "p", ttl 30s, renewed 0s ago
 waiter 1: "first", exclusive
 waiter 2: "second", exclusive
+As a semaphore it has used 2 permits:
+LOCK  TOKEN  WAITERS  RENEWED  STATE
+a         1        2       0s  held by "p"
+a.1       1        2       0s  held by "q"
 `)
 		for _, holder := range holders {
 			f.release(holder)
 		}
+	})
+}
+
+// holderID returns the ID of the holder of the named lock.
+func (f *fleet) holderID(name string) string {
+	f.Helper()
+	client, err := lock.New(f.store, lock.Config{Runtime: f.rt})
+	if err != nil {
+		f.Fatal(err)
+	}
+	info, err := client.Inspect(f.Context(), name)
+	if err != nil || !info.Held() {
+		f.Fatalf("%+v, %v", info, err)
+	}
+	return info.Holders[0].ID
+}
+
+// Prune may have deleted the first permits of a semaphore.
+func TestOperateInspectSemaphoreWithoutFirstPermit(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		f.hold("--lock=a.2 --owner=p")
+		f.wantOutput((&operator{address: address{lock: "a"}}).inspect, `Lock "a" is free. Its last token is 0.
+As a semaphore it has used 2 permits:
+LOCK  TOKEN  WAITERS  RENEWED  STATE
+a         0        0        -  free
+a.2       1        0       0s  held by "p"
+`)
 	})
 }
 

@@ -64,7 +64,7 @@ func (o *options) register(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVar(&o.shared, "shared", false, "acquire the lock in shared mode")
 	fl.BoolVar(&o.fair, "fair", false, "wait in a queue, and let no job with this flag overtake another")
-	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; all must pass the same value")
+	fl.IntVar(&o.semaphore, "semaphore", 1, "number of commands that may run concurrently; if jobs differ, the greatest applies")
 	fl.BoolVar(&o.try, "try", false, "fail instead of waiting if the holder is alive")
 	fl.DurationVar(&o.wait, "wait", 0, "maximum time to wait for the lock; 0 is like --try (default no limit)")
 	fl.DurationVar(&o.maxClockSkew, "max-clock-skew", 0, "how far this host's clock may be from true time; if all jobs pass it, --try answers at once (default: do not rely on the clock)")
@@ -81,19 +81,15 @@ func (o *options) register(cmd *cobra.Command) {
 // maxPermits bounds --semaphore, because each waiter watches every permit.
 const maxPermits = 100
 
-// lockNames returns the locks of which one is acquired: "nightly", or one per permit,
-// "nightly.0" to "nightly.4".
-func (o *options) lockNames() []string {
-	if o.semaphore == 1 {
-		return []string{o.lock}
-	}
-	return permitNames(o.lock, o.semaphore)
-}
+// lockNames returns the locks of which one is acquired.
+func (o *options) lockNames() []string { return permitNames(o.lock, o.semaphore) }
 
+// permitNames returns the locks of a semaphore with n permits: "nightly", "nightly.1", "nightly.2" and
+// so on. Each list begins with all shorter ones, so jobs that disagree on n never exceed the greatest.
 func permitNames(semaphore string, n int) []string {
-	names := make([]string, n)
-	for i := range names {
-		names[i] = fmt.Sprintf("%s.%d", semaphore, i)
+	names := []string{semaphore}
+	for i := 1; i < n; i++ {
+		names = append(names, fmt.Sprintf("%s.%d", semaphore, i))
 	}
 	return names
 }

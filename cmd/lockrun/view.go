@@ -32,6 +32,9 @@ type lockView struct {
 	Data       []byte            `json:"data,omitempty"`
 	Attributes map[string]string `json:"attributes,omitempty"`
 	Error      string            `json:"error,omitempty"` // why the record cannot be read
+	// Permits are the locks that a semaphore of this name has used, beginning with this one. Only
+	// inspect sets them.
+	Permits []lockView `json:"permits,omitempty"`
 }
 
 type holderView struct {
@@ -43,13 +46,6 @@ type holderView struct {
 	// its ttl has passed since then by ours.
 	Renewed time.Time `json:"renewed,omitzero"`
 	Expired bool      `json:"expired"`
-}
-
-// semaphoreView is a semaphore as inspect prints it.
-type semaphoreView struct {
-	Name    string       `json:"name"`
-	Permits []lockView   `json:"permits"` // those that have been used
-	Waiters []waiterView `json:"waiters"`
 }
 
 type waiterView struct {
@@ -154,12 +150,10 @@ func (v lockView) details() string {
 		size := humanize.Counted(len(v.Data), "byte")
 		fmt.Fprintln(&b, humanize.Shorten(fmt.Sprintf("data, %s: %q", size, v.Data), screenWidth))
 	}
+	if len(v.Permits) > 0 {
+		fmt.Fprintf(&b, "As a semaphore it has used %d permits:\n%s", len(v.Permits), table(v.Permits))
+	}
 	return b.String()
-}
-
-func (v semaphoreView) details() string {
-	return fmt.Sprintf("Semaphore %q has used %s.\n", v.Name, humanize.Counted(len(v.Permits), "permit")) +
-		table(v.Permits) + waiterLines(v.Waiters)
 }
 
 func waiterLines(waiters []waiterView) string {
