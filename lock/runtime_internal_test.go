@@ -7,15 +7,14 @@ import (
 	"time"
 )
 
-// sleepSlice bounds how late a sleep returns after a suspend, and canceling its
-// context ends a sleep at any time.
-func TestSystemSleepSpansSlices(t *testing.T) {
+// A check for a suspend does not end a sleep, and canceling its context does at any time.
+func TestSystemSleepSpansChecks(t *testing.T) {
 	var rt SystemRuntime
 	began := rt.Now()
-	if err := rt.Sleep(t.Context(), sleepSlice+sleepSlice/2); err != nil {
+	if err := rt.Sleep(t.Context(), checkEvery+checkEvery/2); err != nil {
 		t.Fatal(err)
 	}
-	if slept := rt.Now() - began; slept < sleepSlice+sleepSlice/2 {
+	if slept := rt.Now() - began; slept < checkEvery+checkEvery/2 {
 		t.Errorf("slept %s", slept)
 	}
 	why := errors.New("why")

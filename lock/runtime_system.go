@@ -15,25 +15,17 @@ import (
 // slept considers its lease valid for that much longer, and only the fencing token
 // protects the resource.
 //
-// Timers stop while the machine is suspended, so Sleep checks Now every 250 ms and
-// returns at most that late after a suspend.
+// Timers stop while the machine is suspended, so the process checks for a suspend
+// every 250 ms while any Sleep is in progress. Where Now counts a suspend, Sleep
+// returns at most that late after it.
 type SystemRuntime struct{}
-
-// sleepSlice bounds how late a Sleep is after a suspend.
-const sleepSlice = 250 * time.Millisecond
 
 // Now implements Runtime.
 func (SystemRuntime) Now() time.Duration { return bootTime() }
 
 // Sleep implements Runtime.
 func (SystemRuntime) Sleep(ctx context.Context, d time.Duration) error {
-	for until := bootTime() + d; d > 0 && ctx.Err() == nil; d = until - bootTime() {
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(d, sleepSlice)):
-		}
-	}
-	return context.Cause(ctx)
+	return hostWatch().sleep(ctx, d)
 }
 
 // Go implements Runtime. The goroutine ends when f returns; the caller waits for

@@ -9,8 +9,8 @@ import (
 )
 
 // lateAfterSuspend is how late a Sleep may end after its host was suspended. Timers stop during a
-// suspend, so the real runtime sleeps in slices of this length and checks the suspend-proof clock
-// after each. The slice that a suspend interrupts is finished after it.
+// suspend, so the real runtime checks the suspend-proof clock at this interval, and wakes its
+// sleepers if that has jumped. The interval that a suspend interrupts is finished after it.
 const lateAfterSuspend = 250 * time.Millisecond
 
 // nodeRuntime is the lock.Runtime of one incarnation of a node's process.
@@ -134,12 +134,12 @@ func (n *Node) resume() {
 	n.run()
 }
 
-// delaySleepers reschedules the sleeps that a suspend interrupted. What was left of a
-// sleep's slice when the suspend began, at most 250 ms, is slept now:
+// delaySleepers reschedules the sleeps that a suspend interrupted. What was left of the
+// interval between two checks when the suspend began, at most 250 ms, is slept now:
 //
 //	        suspend                 resume
 //	----------|========================|------s-----|
-//	   slice ...                        ... slice   wake, if now past the target
+//	interval ...                     ... interval   wake, if now past the target
 func (n *Node) delaySleepers() {
 	w := n.w
 	now := n.clock.Elapsed(w.now)

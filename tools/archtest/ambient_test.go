@@ -81,7 +81,8 @@ func TestLockUsesRuntimeFindsViolations(t *testing.T) {
 
 // clockReaders lists the files that may read the host's clock, with the reason.
 var clockReaders = map[string]string{
-	"lock/runtime_system.go": "it is the clock",
+	"lock/runtime_system.go":  "it is the clock",
+	"lock/runtime_suspend.go": "it tells the host's clock from that of a synctest bubble",
 }
 
 // deterministic lists the trees whose code must behave the same in every run.
@@ -95,6 +96,7 @@ var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
 	"faulttable.table":  "what each kind of fault is; never written",
 	"lock.processStart": "anchors the monotonic clock, once",
+	"lock.processWatch": "part of SystemRuntime, which no simulated run uses; a suspend affects the whole process",
 	"lock.knownFields":  "a table that is never written",
 	"lock.outcomes":     "a table that is never written",
 	"sim.effects":       "a table that is never written",

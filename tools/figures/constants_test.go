@@ -40,7 +40,7 @@ var figures = []figure{
 	{"sweeps", "at most 2,048 probes in progress", "cmd/internal/fleet", "maxOutstanding = 2048"},
 	{"use-the-lock", "`Config.TTL`, 10 s by default", "lock", "cmp.Or(cfg.TTL, 10*time.Second)"},
 	{"use-the-lock", "that ttl is at most 30 s", "lock", "maxPace = 30 * time.Second"},
-	{"use-the-lock", "at most 250 ms late after a suspend", "lock", "sleepSlice = 250 * time.Millisecond"},
+	{"use-the-lock", "at most 250 ms late after a suspend", "lock", "checkEvery = 250 * time.Millisecond"},
 	{"use-the-lock", "a round trip of up to a tenth of the ttl", "internal/subjects/reference", "p.MaxRoundTrip = s.TTL / 10"},
 	{"use-the-lock", "0.4 ttl if nobody else wants the lock", "internal/subjects/reference", "p.MaxQuietRoundTrip = s.TTL * 2 / 5"},
 }
