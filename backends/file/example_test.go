@@ -4,7 +4,6 @@ package file_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 
@@ -28,15 +27,18 @@ func ExampleOpen() {
 	defer store.Close()
 
 	ctx := context.Background()
-	first, _ := store.CompareAndSwap(ctx, "report", "", []byte("alice"))
-	_, _ = store.CompareAndSwap(ctx, "report", first, []byte("bob"))
-
-	// A late write with the first revision is rejected.
-	_, err = store.CompareAndSwap(ctx, "report", first, []byte("alice"))
-	var conflict *lock.ConflictError
-	if errors.As(err, &conflict) {
-		fmt.Printf("conflict: %s holds it\n", conflict.Current.Value)
+	locks, err := lock.New(store, lock.Config{Owner: "worker-7"})
+	if err != nil {
+		fmt.Println(err)
+		return
 	}
-	// Output:
-	// conflict: bob holds it
+	defer locks.Close(ctx)
+	err = locks.Do(ctx, "report", func(_ context.Context, lease *lock.Lease) error {
+		fmt.Println("the lock is ours, with token", lease.Token())
+		return nil
+	})
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: the lock is ours, with token 1
 }

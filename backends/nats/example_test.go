@@ -2,7 +2,6 @@ package nats_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 
@@ -33,18 +32,17 @@ func Example() {
 	}
 	defer store.Close()
 
-	first, err := store.CompareAndSwap(ctx, "report", "", []byte("alice"))
+	locks, err := lock.New(store, lock.Config{Owner: "worker-7"})
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := store.CompareAndSwap(ctx, "report", first, []byte("bob")); err != nil {
-		log.Fatal(err)
+	defer locks.Close(ctx)
+	err = locks.Do(ctx, "report", func(_ context.Context, lease *lock.Lease) error {
+		fmt.Println("the lock is ours, with token", lease.Token())
+		return nil
+	})
+	if err != nil {
+		log.Print(err)
 	}
-	record, err := store.Wait(ctx, "report", first)
-	fmt.Printf("%s %v\n", record.Value, err)
-	_, err = store.CompareAndSwap(ctx, "report", first, []byte("alice"))
-	fmt.Println(errors.Is(err, lock.ErrConflict))
-	// It prints:
-	// bob <nil>
-	// true
+	// On a server it prints: the lock is ours, with token 1
 }
