@@ -18,15 +18,23 @@
 // # Guarantees
 //
 // At any instant either one exclusive holder of a lock considers its lease valid, or any
-// number of shared holders do. This holds despite network faults, pauses, suspends,
-// crashes and wrong wall clocks, as long as the store keeps its contract (see [Store])
-// and each process's clock runs at a rate within Config.MaxClockDriftPPM of true time.
+// number of shared holders do. This holds despite network faults, pauses and crashes, as long as
 //
-// Every grant has a greater token than all earlier ones, unless the record was deleted or restored
-// from a backup (see [ResetError]). Readers may have the same token if no writer came between them.
+//   - the store keeps its contract (see [Store]);
+//   - each process's clock runs at a rate within Config.MaxClockDriftPPM of true time;
+//   - that clock counts during a suspend, as it does on Linux and Windows, but not on macOS
+//     (see [SystemRuntime]);
+//   - each client that sets Config.MaxClockSkew has a wall clock within that bound. Without the
+//     setting, wall clocks do not matter;
+//   - nobody deletes the keys of a live holder, or removes it with [Client.ForceRelease].
 //
-// While a lease lasts, only its holder writes its key, so other clients cannot cost it the lease.
-// Near the store, a holder survives an outage of half the TTL.
+// Every grant has a greater token than all earlier ones, whatever the clocks do, unless the store has
+// lost a write, or the record was deleted or restored from a backup (see [ResetError]). Readers may have
+// the same token if no writer came between them.
+//
+// Under the conditions above, only its holder writes a key while a lease lasts, so other clients cannot
+// cost it the lease. Near the store, and with the default RenewEvery and RequestTimeout, a holder survives
+// an outage of half the TTL.
 //
 // # Limitations
 //

@@ -3,9 +3,10 @@
 //
 // # Guarantees
 //
-// A leader is the holder of a lock, so all guarantees of package lock apply. In
-// addition, the context of a leader ends at least Config.Grace before its lease does,
-// and therefore before another process can lead. Run calls OnStartedLeading with that
+// A leader is the holder of a lock, so the guarantees of package lock apply, and
+// all that follows depends on their conditions for the store and the clocks. Unless its
+// process is paused, the context of a leader ends at least Config.Grace before its lease
+// does, and therefore before another process can lead. Run calls OnStartedLeading with that
 // context and frees the lock only after the callback has returned:
 //
 //	lease     |=====================================|  another process can lead
@@ -23,7 +24,8 @@
 // Config.HealthCheck fails. Otherwise the lease ends, another process may lead at the same
 // time, and Run returns ErrOverrun.
 // The same happens to a process that was paused or suspended for longer
-// than its lease. Only the fencing token protects the resource then: pass Term.Token
+// than its lease, except that macOS does not count a suspend, so the process notices only
+// at its next renewal. Only the fencing token protects the resource then: pass Term.Token
 // to it (see package fence).
 //
 // Candidates are in no order, so a leader that resigns and campaigns again may well win again.
