@@ -34,7 +34,6 @@
 package locktest
 
 import (
-	"cmp"
 	"flag"
 	"runtime"
 	"slices"
@@ -228,15 +227,7 @@ func (c *config) simulate(t *testing.T, subject subjects.Subject, faults string)
 	case err != nil:
 		t.Fatal(err)
 	case len(sum.Failures) > 0:
-		r := sum.Failures[0]
-		if r.Stuck != "" {
-			t.Logf("the simulation got stuck:\n%s", r.Stuck)
-		}
-		shrunk, err := search.Shrink(t.Context(), subject, r)
-		if err != nil {
-			t.Logf("the run could not be shrunk: %v", err)
-		}
-		conclude(t, report.Section{Result: cmp.Or(shrunk, r)})
+		conclude(t, report.Section{Result: shrink(t, subject, sum.Failures[0])})
 	case *seedFlag != 0: // one seed need not cover all that many must
 		conclude(t, report.Section{Result: sum.Sample})
 	default:

@@ -105,7 +105,7 @@ func TestSimulatedFailureReport(t *testing.T) {
 	out := child(t, "broken", "-test.artifacts", "-test.outputdir="+t.TempDir())
 	for _, want := range []string{
 		"--- FAIL: TestChild/none", "--- FAIL: TestChild/network",
-		"1. mutual-exclusion", "(shrunk) with ",
+		"1. mutual-exclusion", "shrinking for at most ", "(shrunk) with ",
 		"Put ", "Get ", " acquired ", "replay: go test github.com/lockproof/lockproof/locktest -run '^TestChild$/^none$' -locktest.seed=", "report.html",
 	} {
 		if !strings.Contains(out, want) {

@@ -11,7 +11,10 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/internal/executor"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/report"
+	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -19,12 +22,7 @@ import (
 // and fails the test.
 func conclude(t *testing.T, s report.Section) bool {
 	t.Helper()
-	s.Rerun = func(r *executor.Result) string {
-		if p := r.Scenario.Probe; p != nil {
-			return testCommand(t) + " -locktest.probe=" + p.Name()
-		}
-		return fmt.Sprintf("%s -locktest.seed=%d", testCommand(t), *cmp.Or(r.Scenario.ShrunkFrom, &r.Scenario.Seed))
-	}
+	s.Rerun = rerunOf(t)
 	ok := report.Worst(s) == verdict.OK
 	var err error
 	if !ok {
@@ -41,6 +39,34 @@ func conclude(t *testing.T, s report.Section) bool {
 	}
 	t.Logf("\n%s", &text)
 	return ok
+}
+
+// shrink returns the smallest run that fails as r does. It first saves and shows r, because the
+// test may be interrupted or time out meanwhile, and its log would then be lost.
+func shrink(t *testing.T, subject subjects.Subject, r *executor.Result) *executor.Result {
+	t.Helper()
+	if r.Stuck != "" {
+		t.Logf("the simulation got stuck:\n%s", r.Stuck)
+		return r
+	}
+	s := report.Section{Result: random.Explain(t.Context(), subject, r), Rerun: rerunOf(t)}
+	s.Folder, _ = report.WriteFolder(filepath.Join(t.ArtifactDir(), "run-unshrunk"), s) // conclude reports such errors
+	printProgress(t, report.BeforeShrinking(report.TerminalOptions{}, s))
+	small, err := search.Shrink(t.Context(), subject, s.Result)
+	if err != nil {
+		t.Log("shrinking ran out of time; this is the smallest failing run so far")
+	}
+	return small
+}
+
+// rerunOf returns the Section.Rerun for the runs of t.
+func rerunOf(t *testing.T) func(*executor.Result) string {
+	return func(r *executor.Result) string {
+		if p := r.Scenario.Probe; p != nil {
+			return testCommand(t) + " -locktest.probe=" + p.Name()
+		}
+		return fmt.Sprintf("%s -locktest.seed=%d", testCommand(t), *cmp.Or(r.Scenario.ShrunkFrom, &r.Scenario.Seed))
+	}
 }
 
 // testCommand returns a command that runs only t, with the package and build tags of

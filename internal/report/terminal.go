@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockproof/lockproof/internal/explore/finding"
+	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -54,6 +55,21 @@ func Tell(w io.Writer, o TerminalOptions, f finding.Finding) error {
 	t := newTerminal(o)
 	t.finding(&entry{Finding: f}, true)
 	return writeText(w, t.String()+"\n\n")
+}
+
+// BeforeShrinking returns the lines to show before the failures of s are shrunk: each failure without
+// its story, the command that repeats the first, and for how long shrinking may go on.
+func BeforeShrinking(o TerminalOptions, s Section) string {
+	t, v := newTerminal(o), s.view()
+	for _, e := range v.Findings {
+		if e.Fails() {
+			t.hanging("", len(indent), e.Run.Scenario.Label()+" failed, "+e.Title, "")
+		}
+	}
+	t.unwrapped("saved: ", s.Folder.path(ReportFile))
+	t.unwrapped("replay: ", v.Replay)
+	t.line("shrinking for at most " + humanize.Duration(search.ShrinkLimit))
+	return t.String()
 }
 
 func writeText(w io.Writer, text string) error {

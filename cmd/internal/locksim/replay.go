@@ -17,11 +17,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/report"
-	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/random"
-	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
 // replayFlags are the flags of locksim replay.
@@ -100,7 +97,7 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		return out.finishEarly(cmd.Context(), s.Subject, s.Backend, err)
 	}
 	if f.shrink && !r.Interrupted {
-		return shrink(cmd.Context(), subject, r, out)
+		return out.shrinkRun(cmd.Context(), subject, r)
 	}
 	section := report.Section{Result: r}
 	if r.Outcome == nil {
@@ -114,21 +111,6 @@ func (f *replayFlags) run(cmd *cobra.Command, path string) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the subject's program has changed since this run was recorded")
 	}
 	return err
-}
-
-// shrink reports the smallest scenario that fails as r does.
-func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, out *output) error {
-	if r.Verdict.Verdict != verdict.Violation {
-		return fmt.Errorf("the run does not fail, so it cannot be shrunk: its verdict is %s", r.Verdict.Verdict)
-	}
-	small, err := search.Shrink(ctx, subject, r)
-	if err != nil && small == r {
-		return err
-	}
-	was, is := r.Scenario, small.Scenario
-	fmt.Fprintf(out.stderr, "faults: %d -> %d, duration: %s -> %s, clients: %d -> %d\n", len(was.Plan), len(is.Plan),
-		humanize.Duration(was.Duration.D()), humanize.Duration(is.Duration.D()), was.Clients, is.Clients)
-	return out.finish([]report.Section{{Summary: search.Summarize(small)}})
 }
 
 // compareRecording compares a run with its recording. mismatch is "" if they agree.

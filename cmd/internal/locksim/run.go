@@ -177,6 +177,7 @@ func (f *runFlags) runSimulated(cmd *cobra.Command, out *output) error {
 	if err != nil {
 		return err
 	}
+	out.shrinkCampaign(cmd.Context(), campaign.Subject, simulated)
 	sections := []report.Section{{Summary: simulated, NotTested: world.Unshared(campaign.Subject, campaign.Base.Settings(0))}}
 	changed := cmd.Flags().Changed
 	simOnly := f.backend != "" || changed("seed") || changed("seeds") || changed("budget") || changed("faults") || changed("clock-rate")
@@ -277,7 +278,7 @@ func (f *runFlags) campaign(cmd *cobra.Command) (campaign search.Campaign, err e
 		return campaign, err
 	}
 	campaign = search.Campaign{
-		Subject: subject, Base: f.withWorkload(s), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers, Shrink: true,
+		Subject: subject, Base: f.withWorkload(s), First: f.seed.first, Seeds: f.seeds, ClockRatePPM: rate, Workers: f.workers,
 	}
 	if changed("seed") && !changed("seeds") {
 		campaign.Seeds = 1

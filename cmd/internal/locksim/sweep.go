@@ -183,6 +183,7 @@ func (f *sweepStartFlags) startSeeds(cmd *cobra.Command) error {
 		return err
 	}
 	s.Counters.Wall = max(0, view.last.Last.Sub(created))
+	out.shrinkCampaign(ctx, campaign.Subject, s)
 	return out.finish([]report.Section{{Summary: s}})
 }
 

@@ -60,10 +60,6 @@ type Campaign struct {
 	Workers int
 	// StopAfter, if not 0, stops the campaign after this many failing runs.
 	StopAfter int
-	// Shrink makes a simulated campaign shrink the first run of each of the first few mechanisms (see
-	// [Mechanism]), which costs a few hundred runs each. The shrunk run with the fewest faults
-	// replaces Summary.Failures[0]. A campaign of one seed is not shrunk.
-	Shrink bool
 	// Progress, if not nil, is called after each run with the numbers of finished and failed runs
 	// so far. Several workers may call it at the same time.
 	Progress func(done, failed int)
@@ -152,10 +148,9 @@ func (cp *Campaign) runWorkers(outer context.Context, seeds *seedQueue) (*ShardR
 	return all, nil
 }
 
-// complete turns p, the sorted result of the campaign's runs, into the final summary: it shrinks
-// failures if the campaign asks for that, and sets the verdict. finished reports whether all seeds
-// were run. complete returns an error instead if the outcome is caused by a mistake in the set-up,
-// such as a faulty adapter, and not by the lock.
+// complete turns p, the sorted result of the campaign's runs, into the final summary, with its
+// verdict. finished reports whether all seeds were run. complete returns an error instead if the
+// outcome is caused by a mistake in the set-up, such as a faulty adapter, and not by the lock.
 func (cp *Campaign) complete(ctx context.Context, p *ShardResult, finished bool) (*Summary, error) {
 	first, err := cp.draw(0)
 	if err != nil {
@@ -170,7 +165,6 @@ func (cp *Campaign) complete(ctx context.Context, p *ShardResult, finished bool)
 		}
 	}
 	s.Requested = cp.Seeds
-	cp.shrink(ctx, s)
 	for _, turn := range cp.Rotation {
 		s.Groups = append(s.Groups, turn.Kinds)
 	}
@@ -182,37 +176,6 @@ func (cp *Campaign) complete(ctx context.Context, p *ShardResult, finished bool)
 	}
 	s.conclude()
 	return s, nil
-}
-
-// shrink does the work of Campaign.Shrink. It sets Mechanism.Shrunk for the first few mechanisms of s,
-// and replaces s.Failures[0] with the shrunk run that has the fewest faults. It gives up when ctx
-// ends.
-func (cp *Campaign) shrink(ctx context.Context, s *Summary) {
-	if !cp.Shrink || !scenario.Simulated(s.Base.Backend) {
-		return
-	}
-	// A caller that runs a single seed wants to see exactly that run. So do not shrink it, and only
-	// add the requests that led to its violation.
-	if s.Seeds == 1 && len(s.Failures) > 0 {
-		s.Sample = random.Explain(ctx, cp.Subject, s.Sample)
-		s.Failures[0] = s.Sample
-		return
-	}
-	var simplest *executor.Result
-	for i := range s.Mechanisms[:min(len(s.Mechanisms), maxFailures)] {
-		m := &s.Mechanisms[i]
-		small, err := shrink(ctx, cp.Subject, m.Run, shrinkOptions{planRuns: campaignShrinkBudget})
-		if err != nil {
-			return
-		}
-		m.Shrunk = small
-		if simplest == nil || len(small.Scenario.Plan) < len(simplest.Scenario.Plan) {
-			simplest = small
-		}
-	}
-	if simplest != nil {
-		s.Failures[0] = random.Explain(ctx, cp.Subject, simplest)
-	}
 }
 
 // validate returns an error if the campaign's seeds or scenarios are invalid.

@@ -4,7 +4,7 @@
 //   - A [Campaign] runs one scenario with many seeds, and returns a [Summary] (campaign.go, summary.go).
 //   - A campaign can be split among processes with [Campaign.RunShard] and [Campaign.Merge] (shard.go,
 //     merge.go).
-//   - [Shrink] reduces a failing run to a small counterexample (shrink.go).
+//   - [Shrink] and [Summary.Shrink] reduce failing runs to small counterexamples (shrink.go).
 //   - [Repros] lists known races in published locks, and reproduces them (repro.go).
 //
 // # Terms

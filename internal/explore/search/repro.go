@@ -130,7 +130,11 @@ func (r Repro) Simulate(ctx context.Context) (*executor.Result, error) {
 			return nil, err
 		}
 		if !result.Interrupted && slices.ContainsFunc(result.Verdict.Properties, violatesSafety) && result.Cause == r.Cause {
-			return shrink(ctx, r.Subject, result, shrinkOptions{planRuns: shrinkBudget, keepFault: len(s.Kinds) > 0})
+			limited, cancel := withShrinkLimit(ctx)
+			defer cancel()
+			// The race has occurred, so it is shown even if shrinking ends early.
+			small, _ := shrink(limited, r.Subject, result, shrinkOptions{planRuns: shrinkBudget, keepFault: len(s.Kinds) > 0})
+			return small, nil
 		}
 	}
 	return nil, ErrNotReproduced

@@ -54,7 +54,7 @@ func TestShardsMergeToSameSummary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cp := Campaign{Subject: subject, Base: fixture.Short(t, name, "all"), First: 31, Seeds: 70, Workers: 2, Shrink: true}
+		cp := Campaign{Subject: subject, Base: fixture.Short(t, name, "all"), First: 31, Seeds: 70, Workers: 2}
 		want, err := cp.Run(t.Context())
 		if err != nil {
 			t.Fatal(err)

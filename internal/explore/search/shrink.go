@@ -8,6 +8,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
@@ -18,8 +19,12 @@ import (
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
-// Limits on the number of simulated runs that are spent on shrinking a list of faults. Each run
-// takes a few milliseconds.
+// ShrinkLimit is the real time after which shrinking tries no further scenario. A limit on the number
+// of runs is not enough: most runs take milliseconds, but one with a crowd of clients takes seconds.
+const ShrinkLimit = time.Minute
+
+// Limits on the number of simulated runs that are spent on shrinking a list of faults. Unlike
+// ShrinkLimit, they give the same result on every machine.
 const (
 	// shrinkBudget is the limit when a single run is shrunk.
 	shrinkBudget = 600
@@ -34,8 +39,60 @@ const (
 // Shrink tries fewer and shorter faults, fewer clients, a shorter run, fewer features of the
 // subject, and a simpler simulated store. It returns the smallest failing run that it found, which
 // may have a different seed than r. If r did not fail or got stuck, Shrink returns r.
+//
+// If ctx ends or [ShrinkLimit] is reached, Shrink returns the smallest failing run so far, and an
+// error that says which. Otherwise the result depends only on r. The caller should show r first.
 func Shrink(ctx context.Context, subject subjects.Subject, r *executor.Result) (*executor.Result, error) {
+	ctx, cancel := withShrinkLimit(ctx)
+	defer cancel()
 	return shrink(ctx, subject, r, shrinkOptions{planRuns: shrinkBudget})
+}
+
+// Shrink shrinks the first run of each of the first few mechanisms of a simulated campaign, as the
+// function [Shrink] does, but within one [ShrinkLimit] for all. It sets Mechanism.Shrunk, and replaces
+// s.Failures[0] with the shrunk run that has the fewest faults. After an error, s has the smallest runs
+// so far.
+//
+// Shrink first calls show, so that the caller can report the failures as they were found. It does not
+// if there is nothing to shrink, or if ctx has ended already.
+func (s *Summary) Shrink(ctx context.Context, subject subjects.Subject, show func()) error {
+	repeatable := func(m Mechanism) bool { return m.Run.Stuck == "" }
+	if ctx.Err() != nil || !scenario.Simulated(s.Base.Backend) || !slices.ContainsFunc(s.Mechanisms, repeatable) {
+		return nil
+	}
+	s.Failures[0] = random.Explain(ctx, subject, s.Failures[0])
+	s.Mechanisms[0].Run = s.Failures[0]
+	if s.Seeds == 1 { // a caller that runs a single seed wants to see exactly that run
+		s.Sample = s.Failures[0]
+		return nil
+	}
+	show()
+	ctx, cancel := withShrinkLimit(ctx)
+	defer cancel()
+	return s.shrinkMechanisms(ctx, subject)
+}
+
+// shrinkMechanisms does the work of Summary.Shrink, until ctx ends.
+func (s *Summary) shrinkMechanisms(ctx context.Context, subject subjects.Subject) (err error) {
+	for i := 0; i < min(len(s.Mechanisms), maxFailures) && err == nil; i++ {
+		m := &s.Mechanisms[i]
+		m.Shrunk, err = shrink(ctx, subject, m.Run, shrinkOptions{planRuns: campaignShrinkBudget})
+		if i == 0 || len(m.Shrunk.Scenario.Plan) < len(s.Failures[0].Scenario.Plan) {
+			s.Failures[0] = m.Shrunk
+		}
+	}
+	return err
+}
+
+// withShrinkLimit returns a context that is canceled after ShrinkLimit. It has no deadline, because the
+// simulator rejects a context with a deadline in real time.
+func withShrinkLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(ShrinkLimit, func() { cancel(context.DeadlineExceeded) })
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
 }
 
 type shrinkOptions struct {
@@ -47,7 +104,7 @@ type shrinkOptions struct {
 	keepFault bool
 }
 
-// shrink is Shrink with options.
+// shrink is Shrink with options, and with no time limit but that of ctx.
 func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, opts shrinkOptions) (*executor.Result, error) {
 	if r.Stuck != "" {
 		return r, nil // each candidate that got stuck too would leak a goroutine
@@ -66,8 +123,8 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 		}
 		s.ShrunkFrom = cmp.Or(r.Scenario.ShrunkFrom, new(r.Scenario.Seed))
 		again, err := random.Runner{}.Run(ctx, subject, s)
-		if err != nil || again.Interrupted || again.Stuck != "" {
-			return false
+		if err != nil || ctx.Err() != nil || again.Stuck != "" {
+			return false // the end of ctx may have cut the run or its check short
 		}
 		if p, ok := again.Verdict.Property(broken); !ok || p.Verdict != verdict.Violation {
 			return false
@@ -108,8 +165,9 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 	}
 	shrinkFeatures(best.Scenario, try)
 	shrinkVariant(best.Scenario, try)
-	// Simulate the best run once more, to record the requests that led to its violation.
-	return random.Explain(ctx, subject, best), ctx.Err()
+	// Simulate the best run once more, even if ctx has ended, because its story needs the requests.
+	err := context.Cause(ctx)
+	return random.Explain(context.WithoutCancel(ctx), subject, best), err
 }
 
 // freshSeeds is the number of seeds that tryFresh tries for a scenario without faults. One seed is

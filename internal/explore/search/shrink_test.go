@@ -2,18 +2,23 @@ package search
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/linearizability/verdict"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 // failing returns the first failing run of a subject.
@@ -46,7 +51,8 @@ func TestShrinkKeepsViolation(t *testing.T) {
 			t.Parallel()
 			r := failing(t, subject, "all")
 			before, _ := r.Scenario.Encode()
-			small, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
+			// No time limit applies, so that the result does not depend on the speed of the host.
+			small, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkOptions{planRuns: shrinkBudget})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,7 +78,7 @@ func TestShrinkKeepsViolation(t *testing.T) {
 			if subject != broken[0] {
 				return // one subject is enough to test determinism
 			}
-			twin, err := Shrink(t.Context(), fixture.Subject(t, r.Scenario), r)
+			twin, err := shrink(t.Context(), fixture.Subject(t, r.Scenario), r, shrinkOptions{planRuns: shrinkBudget})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -99,6 +105,33 @@ func TestShrinkInterrupted(t *testing.T) {
 	if err == nil || small == nil || small.Verdict.Verdict != verdict.Violation {
 		t.Errorf("error %v, result %v", err, small)
 	}
+}
+
+// Each run of the subject is slow, like one with a crowd of clients.
+func TestShrinkEndsAtItsLimit(t *testing.T) {
+	s := campaign(t, Campaign{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10})
+	r := s.Failures[0]
+	heavy := fixture.Subject(t, r.Scenario)
+	promises := heavy.Promises
+	heavy.Promises = func(s subject.Settings) history.Promises {
+		time.Sleep(ShrinkLimit / 300)
+		return promises(s)
+	}
+	check := func(t *testing.T, small *executor.Result, err error) {
+		t.Helper()
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v, want that of the limit", err)
+		}
+		if small.Scenario.ShrunkFrom == nil || firstViolation(small) != firstViolation(r) || len(small.Requests) == 0 {
+			t.Errorf("kept %s, which breaks %q and has %d requests", small.Scenario.Label(), firstViolation(small), len(small.Requests))
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		small, err := Shrink(t.Context(), heavy, r)
+		check(t, small, err)
+		err = s.Shrink(t.Context(), heavy, func() {})
+		check(t, s.Failures[0], err)
+	})
 }
 
 func TestShrinkVariant(t *testing.T) {

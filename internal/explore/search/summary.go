@@ -47,8 +47,8 @@ type Summary struct {
 	HashOfHashes uint64
 	// Sample is the run of the first seed, or nil if that run did not finish.
 	Sample *executor.Result
-	// Failures has the first few failing runs, in the order of their seeds. With Campaign.Shrink, the
-	// first element is replaced by the simplest shrunk run.
+	// Failures has the first few failing runs, in the order of their seeds. Summary.Shrink replaces
+	// the first element by the simplest shrunk run.
 	Failures []*executor.Result
 	// Failed is the total number of failing runs.
 	Failed int
@@ -208,8 +208,8 @@ type Mechanism struct {
 	First uint64
 	// Run is the run of the seed First. It is set only in a Summary.
 	Run *executor.Result `json:"-"`
-	// Shrunk is the smallest run that shrinking found to fail in the same way. It is nil unless
-	// Campaign.Shrink is set, and only the first few mechanisms of a campaign are shrunk.
+	// Shrunk is the smallest run that shrinking found to fail in the same way. Summary.Shrink sets
+	// it, for the first few mechanisms.
 	Shrunk *executor.Result `json:"-"`
 }
 

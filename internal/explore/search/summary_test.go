@@ -139,7 +139,11 @@ func TestMechanismCauses(t *testing.T) {
 
 func TestMechanismsAreShrunk(t *testing.T) {
 	slow.Simulation(t)
-	s := campaign(t, Campaign{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2, Shrink: true})
+	s := campaign(t, Campaign{Base: fixture.Default(t, "natslock", "all"), First: 1, Seeds: 10, Workers: 2})
+	// No time limit applies, so that the result does not depend on the speed of the host.
+	if err := s.shrinkMechanisms(t.Context(), fixture.Subject(t, s.Base)); err != nil {
+		t.Fatal(err)
+	}
 	if len(s.Mechanisms) < 2 {
 		t.Fatalf("%d mechanisms", len(s.Mechanisms))
 	}

@@ -63,12 +63,12 @@ func (rn Runner) runAndExplain(ctx context.Context, subject subjects.Subject, s 
 // Requests. A simulated run does not keep its requests by default, because logging them in full is
 // slow. So Explain simulates r's scenario again with logging.
 //
-// Explain returns r itself if r has no violation. It also does so if the run was live, got stuck or
-// was interrupted, because such a run cannot be repeated exactly. Finally, it returns r if the
-// second simulation fails or has a different trace hash.
+// Explain returns r itself if r has no violation, or has its requests already. It also does so if the
+// run was live, got stuck or was interrupted, because such a run cannot be repeated exactly. Finally,
+// it returns r if the second simulation fails or has a different trace hash.
 func Explain(ctx context.Context, subject subjects.Subject, r *executor.Result) *executor.Result {
 	repeatable := scenario.Simulated(r.Scenario.Backend) && r.Stuck == "" && !r.Interrupted
-	if !repeatable || r.Violated() == nil {
+	if !repeatable || r.Violated() == nil || len(r.Requests) > 0 {
 		return r
 	}
 	again, err := Runner{LogRequests: true}.Run(ctx, subject, r.Scenario)
