@@ -37,7 +37,8 @@ type Params struct {
 	// End is the true time at which recording stopped. 0 means the time of the last event.
 	End time.Duration `json:"end,omitzero"`
 	// LivenessTTLs is how long a requested lock may go without a grant after HealAt, in multiples
-	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set.
+	// of TTL. If 0, the bound is derived from RoundTrip and PollEvery, if set. The bound grows if
+	// the round trips that Promises declares do not fit into it; see docs/reference/checker.md.
 	LivenessTTLs int `json:"liveness_ttls,omitzero"`
 	// RoundTrip is the longest round trip to the store without faults.
 	RoundTrip time.Duration `json:"round_trip,omitzero"`

@@ -15,6 +15,7 @@ import (
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/faulttable"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -50,6 +51,17 @@ func (d *Driver) params(end time.Duration) history.Params {
 		Promises:     promises,
 		Clients:      s.Clients,
 	}
+}
+
+// LivenessPhase returns for how long a random run must go on after its last fault. On a slow simulated
+// network that is longer than the scenario says, because the checker's limit is longer too, and a stuck
+// lock can be convicted only once that limit has passed.
+func (d *Driver) LivenessPhase() time.Duration {
+	r := Result{Scenario: d.scenario, Params: d.params(0)}
+	if d.simulated() {
+		r.allowForVariant()
+	}
+	return d.scenario.Length() - d.scenario.HealAt() + limits.SlowNetwork(&r.Params)
 }
 
 // allowForFaults adds to r.Params what the faults of the run did. It says when the last fault

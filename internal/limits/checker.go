@@ -5,6 +5,7 @@ package limits
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/lockproof/lockproof/history"
@@ -432,6 +433,36 @@ func QuietAfterHealing(ttl time.Duration) time.Duration { return 2 * ttl }
 // again. It then needs two round trips, to read the record and to write it.
 func Failover(p *history.Params) time.Duration {
 	return p.TTL + 2*p.MaxDrift() + 2*p.RoundTrip + p.PollEvery
+}
+
+// SlowNetwork is how much longer than p.LivenessTTLs a free lock may go ungranted after the faults of a
+// random run, because of the round trips that the lock declares. The run lasts longer by as much.
+//
+// By its promises, a waiter has to outlast a lease and the dead waiters, take its place, and be handed
+// the lock. The round trips of the last two first use up what the waits leave of p.LivenessTTLs. So the
+// result is 0 on a fast network, and for a lock that declares no round trips.
+//
+//	stated    |--------------- LivenessTTLs ----------------|- SlowNetwork -|
+//	promised  |- ttl -|- DeadWaiters -|- HandOff -|------ round trips ------|
+func SlowNetwork(p *history.Params) time.Duration {
+	if len(p.RoundTrips) == 0 {
+		return 0
+	}
+	promised := &p.Promises
+	trips := RoundTrips(p, promised.WaitRoundTrips+promised.HandOffRoundTrips, slices.Max(p.RoundTrips))
+	waits := p.TTL + promised.DeadWaiters + promised.HandOff
+	spare := max(0, time.Duration(p.LivenessTTLs)*p.TTL-waits)
+	return max(0, trips-spare)
+}
+
+// RoundTrips is how long n requests in a row may take. Each takes the time roundTrip, and the
+// first may also have to open a connection. The function computes in floating point to avoid an
+// overflow, and returns at most history.Forever.
+func RoundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
+	if n == 0 {
+		return 0
+	}
+	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
 }
 
 // LongestRetryGap applies to a client that waits for a lock by acquiring again after each failure.

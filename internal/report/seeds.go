@@ -12,6 +12,7 @@ import (
 	"github.com/lockproof/lockproof/internal/explore/search"
 	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/verdictops"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -92,7 +93,8 @@ func seedsOutcome(s *search.Summary) string {
 		return "the history could not be checked: " + s.Sample.Verdict.Malformed
 	case !s.Interrupted:
 	case isOneRun(s):
-		interrupted = "interrupted after " + humanize.Duration(s.Sample.Params.End) + " of " + humanize.Duration(s.Base.Length())
+		interrupted = "interrupted after " + humanize.Duration(s.Sample.Params.End) + " of " +
+			humanize.Duration(s.Base.Length()+limits.SlowNetwork(&s.Sample.Params))
 	case s.Requested > 0:
 		interrupted = "interrupted after " + humanize.Count(s.Seeds) + " of " + humanize.Counted(s.Requested, "seed")
 	default:

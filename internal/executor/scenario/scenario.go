@@ -85,7 +85,8 @@ type Scenario struct {
 	// phase follows the prologue.
 	Duration Duration `json:"duration"`
 	// LivenessTTLs is the length of the liveness phase, as a multiple of TTL. That phase follows
-	// the safety phase and has no faults, so the lock must make progress in it.
+	// the safety phase and has no faults, so the lock must make progress in it. A slow simulated
+	// network lengthens it; see limits.SlowNetwork.
 	LivenessTTLs int `json:"liveness_ttls"`
 
 	// Strict makes a limitation fail a random run. For a probe, Probe.Strict is used instead.
@@ -197,7 +198,8 @@ func (s Scenario) WithLongHolds() Scenario {
 // HealAt returns the true time at which the safety phase ends. All faults end by then.
 func (s Scenario) HealAt() time.Duration { return s.Prologue.End() + s.Duration.D() }
 
-// Length returns the duration of the whole run, up to the end of the liveness phase.
+// Length returns the duration of the whole run, up to the end of the liveness phase. A slow simulated
+// network may add to that; see LivenessTTLs.
 func (s Scenario) Length() time.Duration {
 	return s.HealAt() + time.Duration(s.LivenessTTLs)*s.TTL.D()
 }

@@ -205,7 +205,7 @@ func (p *player) play(d *executor.Driver) error {
 	// Let the clients go on for the final time without faults. The condition is never true, so
 	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
 	// stalls.
-	d.Await(healed+s.Length()-s.HealAt()-d.Now(), func() bool { return false })
+	d.Await(healed+d.LivenessPhase()-d.Now(), func() bool { return false })
 	p.result = d.Record(0, p.locks, false)
 	p.facts = d.World().Facts()
 	p.result.Scenario = s

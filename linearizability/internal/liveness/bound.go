@@ -18,15 +18,16 @@ import (
 )
 
 // statedBound returns how long a client may have to wait for a free lock after HealAt, or 0 if p states
-// no bound. The bound is LivenessTTLs times the ttl. If LivenessTTLs is 0 and the round trip to the
-// store is known, the bound is the time that a waiter needs to take over from a crashed holder. A probe
-// has no stated bound, because its lock may have been measured to take longer than the ttl.
+// no bound. The bound is LivenessTTLs times the ttl, and more if the round trips that the lock declares
+// do not fit into that. If LivenessTTLs is 0 and the round trip to the store is known, the bound is the
+// time that a waiter needs to take over from a crashed holder. A probe has no stated bound, because its
+// lock may have been measured to take longer than the ttl.
 func statedBound(p *history.Params) time.Duration {
 	switch {
 	case p.TTL == 0 || p.Kind.IsProbe():
 		return 0
 	case p.LivenessTTLs > 0:
-		return p.TTL * time.Duration(p.LivenessTTLs)
+		return p.TTL*time.Duration(p.LivenessTTLs) + limits.SlowNetwork(p)
 	case p.RoundTrip > 0:
 		return limits.Failover(p)
 	}

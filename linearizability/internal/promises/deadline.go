@@ -73,16 +73,6 @@ func countDisturbed(intervals []history.Interval, from, to time.Duration) int {
 	return len(clients)
 }
 
-// roundTrips returns how long n requests in a row may take. Each takes the time roundTrip, and the
-// first may also have to open a connection. The function computes in floating point to avoid an
-// overflow, and returns at most history.Forever.
-func roundTrips(p *history.Params, n int, roundTrip time.Duration) time.Duration {
-	if n == 0 {
-		return 0
-	}
-	return time.Duration(min(float64(n)*float64(roundTrip)+float64(p.Reconnect), float64(history.Forever)))
-}
-
 // unmeasured returns ExemptNotMeasured if the server may have been slow during the call k, so that
 // the lock cannot be blamed for how long k took (see checker.measured). Otherwise it returns
 // NotExempt, also for a call that did not return.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -75,7 +76,7 @@ func timeToEnqueue(p *history.Params, client int) time.Duration {
 	if client >= len(p.RoundTrips) {
 		return 0
 	}
-	return roundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
+	return limits.RoundTrips(p, p.Promises.WaitRoundTrips, p.RoundTrips[client])
 }
 
 // grantsToOthers counts the grants of k's lock to other clients, from the time "from" to the end of

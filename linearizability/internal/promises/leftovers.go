@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
 
@@ -20,7 +21,7 @@ func handOffTrips(p *history.Params) time.Duration {
 	if len(p.RoundTrips) == 0 {
 		return 0
 	}
-	return roundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
+	return limits.RoundTrips(p, p.Promises.HandOffRoundTrips, slices.Max(p.RoundTrips))
 }
 
 // handOffLimit returns how long a free lock may take to reach a waiter: the promised time HandOff,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -74,7 +75,7 @@ func tryLimit(p *history.Params) time.Duration {
 	for _, roundTrip := range p.RoundTrips {
 		all = min(all+roundTrip, history.Forever)
 	}
-	return roundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
+	return limits.RoundTrips(p, p.Promises.TryRoundTrips, all) + p.PollEvery
 }
 
 // lateCall records the violation that the call k had not returned when it was due. The arguments
