@@ -172,6 +172,13 @@ func (l *Log) Last() ID {
 	return ID(l.dropped + len(l.requests))
 }
 
+// Forgot reports whether the log may have forgotten a request that was sent at or after a true time.
+func (l *Log) Forgot(at time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.dropped > 0 && l.requests[kept].Sent >= at
+}
+
 // Since returns the requests that were sent at or after a true time, in the order of sending.
 func (l *Log) Since(at time.Duration) []Request {
 	l.mu.Lock()

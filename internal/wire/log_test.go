@@ -22,4 +22,7 @@ func TestLongLogKeepsBothEnds(t *testing.T) {
 	if n := len(l.Since(0)); n > 3*kept || l.Last() != total {
 		t.Errorf("%d requests are kept, and the last is %d", n, l.Last())
 	}
+	if !l.Forgot(1) || l.Forgot(2) || NewLog(nil, nil).Forgot(0) {
+		t.Error("Forgot must be true only for the time of the forgotten requests")
+	}
 }
