@@ -317,8 +317,12 @@ func (a *acquirer) warmUp() (err error) {
 func (a *acquirer) measure(r row, t *tally) (err error) {
 	// Prepare the locks first, so that the faults do not slow the preparation down.
 	var turns []turn
+	counted := 1 // the number of turns that are counted instead of timed
+	if t.cost != nil {
+		counted = roundTripTurns
+	}
 	if !r.contended() {
-		if turns, err = a.prepare(r); err != nil {
+		if turns, err = a.prepare(r, counted); err != nil {
 			return err
 		}
 	}
@@ -342,7 +346,11 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	a.limit = a.callLimit() +
 		PartitionPeriod*size(r.faults, fault.Partition) +
 		time.Duration(r.clients)*(a.currentCycle+a.PollEvery)
-	if !r.contended() {
+	switch {
+	case r.contended():
+	case t.cost != nil:
+		a.countRoundTrips(turns[:counted], t.cost)
+	default:
 		a.countRequests(turns[0], t)
 	}
 
@@ -355,13 +363,17 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	defer heal()
 	defer a.timing(t)()
 	w := a.newWindow(t.count()+a.samples, a.duration, r.faults)
+	var sp span
 	switch r.Case {
 	case HandOff:
-		a.handOffs(r.clients, w, t)
+		sp = a.handOffs(r.clients, w, t)
 	case Burst:
-		a.bursts(r.clients, w, t)
+		sp = a.bursts(r.clients, w, t)
 	default:
-		err = a.paced(r, turns[1:], w, t)
+		sp, err = a.paced(r, turns[counted:], w, t)
+	}
+	if t.cost != nil {
+		a.countPerGrant(sp, t.cost)
 	}
 	return cmp.Or(a.Err(), err)
 }
@@ -373,16 +385,16 @@ type turn struct {
 	lock   string
 }
 
-// prepare returns the turns of an uncontended row: one for each sample, and one more for
-// countRequests. Each turn has a new lock, so that the turns cannot affect each other. For example,
-// a client that remembered a lock from an earlier turn might acquire that lock faster.
+// prepare returns the turns of an uncontended row: one for each sample, and the given number more
+// for counting requests. Each turn has a new lock, so that the turns cannot affect each other. For
+// example, a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
 // Preparing a turn may take an acquire and release, which can be slow. So the method stops after
-// half of a.duration, and returns the turns that it has by then. It always prepares at least two.
-// If the user has set a rate, it prepares all turns, however long that takes.
-func (a *acquirer) prepare(r row) (turns []turn, err error) {
+// half of a.duration, and returns the turns that it has by then. It always prepares enough for one
+// sample. If the user has set a rate, it prepares all turns, however long that takes.
+func (a *acquirer) prepare(r row, counted int) (turns []turn, err error) {
 	failures := 0
-	for end := a.Now() + a.duration/2; len(turns) <= a.samples && (len(turns) < 2 || a.Now() < end || r.rate > 0); {
+	for end := a.Now() + a.duration/2; len(turns) < counted+a.samples && (len(turns) <= counted || a.Now() < end || r.rate > 0); {
 		next := turn{len(turns) % 2, a.NewLock()}
 		// Use the lock once, so that it has a previous holder: the other client for Uncontended,
 		// and the same client for Reacquire. FirstUse needs an unused lock.
@@ -432,7 +444,7 @@ const (
 // The schedule makes an outage affect its fair share of the samples. If each acquire waited for the
 // previous one, even a long outage would delay only one acquire. One slow sample among many would
 // not show in the median or the 99th percentile.
-func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
+func (a *acquirer) paced(r row, turns []turn, w window, t *tally) (span, error) {
 	// Choose the time between the starts of two acquires. Without faults, each lock should be
 	// released well before the next acquire starts. If faults slow the acquires down, up to about
 	// maxInFlight of them may overlap.
@@ -452,14 +464,15 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 		// covers the whole time from one partition to the next. Spread the acquires over that time.
 		interval = max(interval, (w.least-a.Now())/time.Duration(n))
 	}
-	stopBaseline, err := a.startBaseline(r, interval)
+	stopBaseline, err := a.startBaseline(r, interval, t.cost != nil)
 	if err != nil {
-		return err
+		return span{}, err
 	}
 
 	// Start the acquires on schedule until the turns or the time run out, and wait for them.
 	var joins []func()
 	var locks []string
+	endSpan := a.beginSpan(t)
 	for i, start := 0, a.Now(); i < n && a.Sleep(start+time.Duration(i)*interval-a.Now()) && a.Now() < w.most; i++ {
 		locks = append(locks, turns[i].lock)
 		joins = append(joins, a.Go(func() {
@@ -470,6 +483,7 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 	for _, join := range joins {
 		join()
 	}
+	sp := endSpan()
 
 	// Report the time of an acquire as a multiple of the time of a raw write (see startBaseline),
 	// unless an acquire was not granted in time. The host's speed may change during the run, so
@@ -484,7 +498,7 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) error {
 		t.metrics = append(t.metrics, result.MedianMetric(result.BaselineRatioName, "x", acquires))
 	}
 	t.check(a.session, locks...)
-	return nil
+	return sp, nil
 }
 
 // addAcquire adds the duration of an acquire to t. An acquire that was not granted within a.limit
@@ -504,11 +518,11 @@ func (a *acquirer) addAcquire(times executor.Times, t *tally) {
 // apart, and fall halfway between the starts of the acquires. They use the same proxy as client 0.
 // The returned function ends the writes and returns their durations.
 //
-// No writes are made if the backend does not offer them, if a fault could make a write fail, or if
-// the user has set the rate.
-func (a *acquirer) startBaseline(r row, interval time.Duration) (stop func() []time.Duration, err error) {
+// No writes are made if the backend does not offer them, if a fault could make a write fail, if the
+// user has set the rate, or if they would be counted among the lock's requests.
+func (a *acquirer) startBaseline(r row, interval time.Duration, counting bool) (stop func() []time.Duration, err error) {
 	none := func() []time.Duration { return nil }
-	if has(r.faults, fault.Partition, fault.PacketLoss) || r.rate > 0 {
+	if has(r.faults, fault.Partition, fault.PacketLoss) || r.rate > 0 || counting {
 		return none, nil
 	}
 	write, hangUp, err := a.Baseline()

@@ -22,23 +22,28 @@ import (
 const maxQueues = 8
 
 // handOffs measures the case HandOff with n clients. It adds samples to t until w says to stop.
-func (a *acquirer) handOffs(n int, w window, t *tally) {
+// The span that it returns leaves out the time in which the queues form and dissolve, because that
+// would cost more for each grant the fewer samples there are.
+func (a *acquirer) handOffs(n int, w window, t *tally) span {
 	// Limit the number of locks, so that the waiters' polls keep the server busy for at most about
 	// half of the time. One lock gets about n polls in each a.PollEvery. Assume that a poll takes
 	// half of a.idleCycle, so that the polls of one lock take n*a.idleCycle/2. Then
 	// a.PollEvery/(n*a.idleCycle) locks fill half of a.PollEvery.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
-	a.each(queues, func(int) {
+	grants := make([][]time.Duration, queues)
+	a.each(queues, func(i int) {
 		lock := a.NewLock()
-		a.passAround(n, lock, w, t)
+		grants[i] = a.passAround(n, lock, w, t)
 		t.check(a.session, lock)
 	})
+	return spanBetween(slices.Concat(grants...))
 }
 
 // passAround passes one lock among n clients, and adds the time of each hand-off to t. A client
 // that has released the lock asks for it again only after another client has been granted it.
 // Otherwise, a lock that does not queue its waiters would go straight back to the same client.
-func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
+// passAround returns the times at which the lock changed hands while w was open.
+func (a *acquirer) passAround(n int, lock string, w window, t *tally) (grants []time.Duration) {
 	// queue[i] is the current acquisition of client i.
 	queue := make([]*executor.Acquisition, n)
 	for i := range queue {
@@ -77,7 +82,10 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 		queue[holder] = a.Acquire(holder, lock)
 		holder = successor
 		if holder < 0 {
-			return
+			break
+		}
+		if a.open(w, t) {
+			grants = append(grants, queue[holder].Times().Granted)
 		}
 		// Take a sample only if the new holder's grant came after the old holder began to release. An
 		// earlier grant is not a hand-off. Either the old lease had already ended, or there were two
@@ -87,6 +95,7 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) {
 			t.update(func() { t.piped = t.piped || to.Piped })
 		}
 	}
+	return grants
 }
 
 // burstHold is how long each client of a burst holds the lock. It is more than 0 so that, if the
@@ -95,11 +104,12 @@ const burstHold = time.Millisecond
 
 // bursts measures the case Burst with n clients. In a burst, all n clients ask for one free lock at
 // the same moment. Bursts are repeated until w says to stop, or until a client has waited for the
-// lock in vain.
-func (a *acquirer) bursts(n int, w window, t *tally) {
+// lock in vain. The span that it returns has all bursts.
+func (a *acquirer) bursts(n int, w window, t *tally) span {
 	lock := a.NewLock()
 	// Use the lock once, so that the first burst does not include the cost of creating it.
 	_, _ = a.cycle(0, lock, a.limit)
+	endSpan := a.beginSpan(t)
 	for a.open(w, t) && t.stuck == 0 {
 		a.each(n, func(client int) {
 			q := a.Acquire(client, lock)
@@ -113,4 +123,5 @@ func (a *acquirer) bursts(n int, w window, t *tally) {
 		a.Sleep(2 * a.currentCycle)
 	}
 	t.check(a.session, lock)
+	return endSpan()
 }

@@ -139,6 +139,9 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	// number k and lock number i is tallies[k*len(targets)+i].
 	rows := c.acquireConfig(c.Target).rows()
 	tallies := make([]tally, len(rows)*len(targets))
+	for k := range tallies {
+		tallies[k].cost = new(cost)
+	}
 	var err error
 	for turn := 0; turn < rounds*len(targets) && err == nil; turn++ {
 		i := turn % len(targets)
@@ -155,10 +158,10 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	}
 	for k := range tallies {
 		r := rows[k/len(targets)]
-		// Drop the tally's metrics, such as the number of requests in an acquire. Each round has
-		// appended them again, so the cell would show them several times. The median is not among them,
-		// because addCell computes it from the samples.
-		tallies[k].metrics = nil
+		tallies[k].metrics = tallies[k].cost.metrics()
+		if tallies[k].cost.unknown {
+			b.Notef("The requests of %s are unknown (-) where they could not all be seen.", names[k%len(targets)])
+		}
 		b.addCell(&tallies[k], r.distribution(), err != nil, labels(k%len(targets), string(r.Case))...)
 	}
 

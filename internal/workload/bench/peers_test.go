@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/subjects/reference"
+	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -46,6 +47,23 @@ func TestPeersVerdicts(t *testing.T) {
 		answer := compare(b.Cells, names)
 		if got := b.Cells[1].Remark; got != c.want || !strings.Contains(answer, "peer is "+c.want+" in burst") {
 			t.Errorf("%q, want %q: %s", got, c.want, answer)
+		}
+	}
+}
+
+func TestRoundTripsAreTheLongestChain(t *testing.T) {
+	const granted = 10
+	for name, c := range map[string]struct {
+		requests []wire.Request
+		want     int
+	}{
+		"in sequence":           {[]wire.Request{{Sent: 1, Replied: 2}, {Sent: 3, Replied: 4}}, 2},
+		"together":              {[]wire.Request{{Sent: 1, Replied: 3}, {Sent: 2, Replied: 4}}, 1},
+		"two beside a slow one": {[]wire.Request{{Sent: 1, Replied: 9}, {Sent: 2, Replied: 3}, {Sent: 4, Replied: 5}}, 2},
+		"not waited for":        {[]wire.Request{{Sent: 1, Replied: 2}, {Sent: 3}, {Sent: 4, Replied: 11}}, 1},
+	} {
+		if got := roundTrips(c.requests, granted); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
 }

@@ -42,6 +42,9 @@ type tally struct {
 	piped bool
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
+	// cost, if not nil, collects the round trips and the requests for each grant. They take the place
+	// of the requests of one acquire, and of the comparison with a raw write.
+	cost *cost
 	// remark becomes the cell's Remark, unless addCell has a more important one, such as that an
 	// operation was stuck.
 	remark string

@@ -137,6 +137,29 @@ ttl  renew  failover  partition  skew
 	}
 }
 
+func TestPeersShowsCostsBesideTheLongestRemarks(t *testing.T) {
+	r := example(t, "empty")
+	r.Kind = result.Peers
+	for _, name := range []string{"reference/fair", "etcd-mutex", "unseen"} {
+		r.Cells = append(r.Cells, timed(200, "case", "uncontended", "subject", name))
+	}
+	r.Cells[0].Metrics = []result.Metric{{Name: result.RoundTripsName, Value: 2}, {Name: result.RequestsPerGrantName, Value: 4.25}}
+	r.Cells[1].Metrics, r.Cells[1].Remark = []result.Metric{{Name: result.ReferenceRatioName, Value: 0.531}}, result.Noisy
+	r.Cells[2].Overloaded, r.Cells[2].Remark = true, result.NotCompared
+	const want = `
+case         subject           p50  ratio  trips  reqs
+uncontended  reference/fair  100ms      -      2  4.25
+uncontended  etcd-mutex      100ms  0.531      -     -  too noisy to compare
+uncontended  unseen          100ms      -      -     -  overloaded
+`
+	if got := terminal(t, r, false); !strings.Contains(got, want) {
+		t.Errorf("got:\n%s\nwant:%s", got, want)
+	}
+	if page := files(t, r)[HTMLFile]; !strings.Contains(page, ">4.25</td>") || !strings.Contains(page, "<li>trips: ") {
+		t.Error(page)
+	}
+}
+
 func TestTerminalFitsOneScreen(t *testing.T) {
 	r := example(t, "large")
 	text := terminal(t, r, false)

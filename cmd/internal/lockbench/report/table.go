@@ -103,6 +103,10 @@ func (t *table) addTimeColumns(r *result.Result) {
 	}
 	t.add(column{Name: "slowest", Number: true, Optional: true}, distribution(func(d result.Distribution) string { return duration(float64(d.Max)) }))
 	t.add(column{Name: "ratio", Number: true, legend: "p50 over that of " + r.Subject}, metric(result.ReferenceRatioName))
+	t.add(column{Name: "trips", Number: true, legend: "round trips, one after another, until a free lock is granted"},
+		metric(result.RoundTripsName))
+	t.add(column{Name: "reqs", Number: true, legend: "all clients' requests per grant, with polls, renewals and releases"},
+		metric(result.RequestsPerGrantName))
 	t.add(column{Name: "lost/h", Number: true}, metric(result.FalseFailoversName))
 	t.add(column{Name: "requests", Number: true, Optional: true, legend: "of one acquire"}, metric(result.RequestsName))
 	t.add(column{Name: "/CAS", Number: true, Optional: true, legend: "p50 over that of one raw conditional write"},
@@ -151,6 +155,8 @@ func remark(c result.Cell) string {
 	switch {
 	case c.Overlaps > 0:
 		return strings.ToUpper(twoHolders)
+	case c.Overloaded && c.Remark == result.NotCompared: // both would make the row too wide
+		return "overloaded"
 	case c.Overloaded:
 		return strings.TrimPrefix(c.Remark+", overloaded", ", ")
 	}

@@ -23,6 +23,12 @@ const (
 	MedianName = "p50"
 	// RequestsName is the number of requests that one uncontended acquire sends to the server.
 	RequestsName = "requests"
+	// RoundTripsName is found in a Peers result. It is the number of replies that the acquire of a
+	// free lock waits for, one after another. Requests that are in flight together count as one.
+	RoundTripsName = "round trips"
+	// RequestsPerGrantName is found in a Peers result. It is the number of requests that all clients
+	// sent, including polls, renewals and releases, divided by the number of grants in that time.
+	RequestsPerGrantName = "requests/grant"
 	// BaselineRatioName is the median time of an acquire divided by the median time of a bare
 	// conditional write (compare-and-swap, or CAS) to the same server, made without any lock library.
 	BaselineRatioName = "acquire/CAS"

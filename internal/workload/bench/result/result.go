@@ -136,8 +136,8 @@ const (
 type Metric struct {
 	// Name says what was measured; see the constants in names.go.
 	Name string `json:"name"`
-	// Unit is the unit of Value: "ns" for a time, "1/h" for a rate per hour, "x" for a ratio, or
-	// "requests".
+	// Unit is the unit of Value: "ns" for a time, "1/h" for a rate per hour, "x" for a ratio,
+	// "requests" or "round trips".
 	Unit  string  `json:"unit"`
 	Value float64 `json:"value"`
 	// Low and High bound the 95% confidence interval of Value. Both are 0 if there is no interval,
