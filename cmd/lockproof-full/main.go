@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 
 	"k8s.io/klog/v2"
 
@@ -28,7 +29,7 @@ need to run it: those two do, when a command needs it.
 Usage:
   lockproof-full locksim ARG...
   lockproof-full lockbench ARG...
-  lockproof-full adapter lib:NAME
+  lockproof-full adapter [--defaults] lib:NAME
   lockproof-full --version
 `
 
@@ -59,7 +60,7 @@ func run(args []string) int {
 	case "adapter":
 		l, err := libraries.Find(args[len(args)-1])
 		if err == nil {
-			adapter.Run(l)
+			adapter.Run(l, slices.Contains(args, libraries.DefaultsFlag))
 		}
 		fmt.Fprintln(os.Stderr, lookup.Full+":", err)
 	case "--version":

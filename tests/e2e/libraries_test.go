@@ -27,7 +27,7 @@ import (
 // With the name of a library as its argument, the test binary is a client of it.
 func TestMain(m *testing.M) {
 	if l, err := libraries.Find(os.Args[len(os.Args)-1]); err == nil {
-		adapter.Run(l)
+		adapter.Run(l, false)
 	}
 	os.Exit(m.Run())
 }

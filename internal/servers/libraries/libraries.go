@@ -24,20 +24,48 @@ type Library struct {
 	ValidateSettings func(subject.Settings) error
 	// DescribeSettings, if set, returns the library's own configuration for the settings.
 	DescribeSettings func(subject.Settings) string
+	// DescribeDefaults says what the adapter still sets when it runs with DefaultsFlag.
+	DescribeDefaults func(subject.Settings) string
 }
+
+// DefaultsFlag makes an adapter keep its library's own retry delays and timeouts, so that a
+// comparison measures what a user gets. Without it they follow the settings, as probes need.
+const DefaultsFlag = "--defaults"
+
+// RedislockBackoff is the delay between two tries of redislock with DefaultsFlag. By default the
+// library does not wait at all, so this is the shorter of the two delays in its examples.
+const RedislockBackoff = 100 * time.Millisecond
 
 // All returns the libraries.
 func All() []Library {
 	return []Library{
-		{Name: "lib:redsync", Backend: "redis", Summary: "redsync, renewed with Extend"},
-		{Name: "lib:redislock", Backend: "redis", Summary: "bsm/redislock, renewed with Refresh"},
-		{Name: "lib:etcd-mutex", Backend: "etcd", Summary: "etcd's concurrency.Mutex", Ordered: true, ValidateSettings: validateEtcd},
+		{
+			Name: "lib:redsync", Backend: "redis", Summary: "redsync, renewed with Extend",
+			DescribeDefaults: always("its defaults, and only the expiry set"),
+		},
+		{
+			Name: "lib:redislock", Backend: "redis", Summary: "bsm/redislock, renewed with Refresh",
+			DescribeDefaults: always("its defaults and LinearBackoff(" + RedislockBackoff.String() + ")"),
+		},
+		{
+			Name: "lib:etcd-mutex", Backend: "etcd", Summary: "etcd's concurrency.Mutex", Ordered: true,
+			ValidateSettings: validateEtcd,
+			DescribeDefaults: always("its defaults, and one Session for each client, opened in advance and renewed every ttl/3"),
+		},
 		{
 			Name: "lib:client-go", Backend: "kubernetes", Summary: "client-go's leader election",
-			ValidateSettings: validateElection, DescribeSettings: describeElection,
+			ValidateSettings: validateElection, DescribeSettings: describeElection, DescribeDefaults: describeDefaultElection,
 		},
-		{Name: "lib:pg-advisory", Backend: "postgres", Summary: "advisory locks through pgx", Ordered: true},
+		{
+			Name: "lib:pg-advisory", Backend: "postgres", Summary: "advisory locks through pgx", Ordered: true,
+			DescribeDefaults: always("its defaults, no limit on connections, and a ping in place of each renewal"),
+		},
 	}
+}
+
+// always returns a description that does not depend on the settings.
+func always(text string) func(subject.Settings) string {
+	return func(subject.Settings) string { return text }
 }
 
 // Find returns the library with the given name.
@@ -71,6 +99,10 @@ func RenewDeadline(ttl, retryPeriod time.Duration) time.Duration {
 	return min(ttl*2/3, ttl*4/5-retryPeriod)
 }
 
+// DefaultRetryPeriod returns the RetryPeriod of client-go with DefaultsFlag. The library has no
+// default, so this is that of Kubernetes' own components, in proportion to the lease.
+func DefaultRetryPeriod(ttl time.Duration) time.Duration { return ttl * 2 / 15 }
+
 // electionJitter is leaderelection.JitterFactor.
 const electionJitter = 1.2
 
@@ -87,4 +119,9 @@ func validateElection(s subject.Settings) error {
 func describeElection(s subject.Settings) string {
 	return fmt.Sprintf("LeaseDuration %s, RenewDeadline %s, RetryPeriod %s, with ReleaseOnCancel",
 		s.TTL, RenewDeadline(s.TTL, s.RenewEvery).Truncate(time.Millisecond), s.RenewEvery.Round(time.Millisecond))
+}
+
+func describeDefaultElection(s subject.Settings) string {
+	s.RenewEvery = DefaultRetryPeriod(s.TTL)
+	return "Kubernetes' defaults in proportion, and no rate limit (" + describeElection(s) + ")"
 }

@@ -17,27 +17,28 @@ import (
 )
 
 // Run serves the subject protocol for the clients of l until standard input ends, and exits.
-func Run(l libraries.Library) {
+// The argument defaults says whether [libraries.DefaultsFlag] was given.
+func Run(l libraries.Library, defaults bool) {
 	switch l.Name {
 	case "lib:redsync":
-		serve(l, "github.com/go-redsync/redsync/v4", redsyncAdapter)
+		serve(l, "github.com/go-redsync/redsync/v4", defaults, redsyncAdapter)
 	case "lib:redislock":
-		serve(l, "github.com/bsm/redislock", redislockAdapter)
+		serve(l, "github.com/bsm/redislock", defaults, redislockAdapter)
 	case "lib:etcd-mutex":
-		serve(l, "go.etcd.io/etcd/client/v3", etcdMutexAdapter)
+		serve(l, "go.etcd.io/etcd/client/v3", defaults, etcdMutexAdapter)
 	case "lib:client-go":
 		klog.SetLogger(logr.Discard())
-		serve(l, "k8s.io/client-go", clientGoAdapter)
+		serve(l, "k8s.io/client-go", defaults, clientGoAdapter)
 	case "lib:pg-advisory":
-		serve(l, "github.com/jackc/pgx/v5", pgAdvisoryAdapter)
+		serve(l, "github.com/jackc/pgx/v5", defaults, pgAdvisoryAdapter)
 	}
 }
 
 // serve runs an adapter for each client, under a name that has the version of the library's module.
-func serve[L any](l libraries.Library, module string, newAdapter func() lockproof.Adapter[L]) {
+func serve[L any](l libraries.Library, module string, defaults bool, newAdapter func(defaults bool) lockproof.Adapter[L]) {
 	release := version(module)
 	lockproof.RunMany(func() lockproof.Adapter[L] {
-		a := newAdapter()
+		a := newAdapter(defaults)
 		a.Name = strings.TrimSpace(a.Name + " " + release)
 		return validating(l, a)
 	})

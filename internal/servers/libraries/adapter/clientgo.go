@@ -28,8 +28,9 @@ func electionConfig(ttl, renewEvery time.Duration, lock resourcelock.Interface) 
 
 // electionClient runs a LeaderElector for each acquire.
 type electionClient struct {
-	leases *coordination.CoordinationV1Client
-	offset atomic.Int64 // of the wall clock
+	defaults bool
+	leases   *coordination.CoordinationV1Client
+	offset   atomic.Int64 // of the wall clock
 }
 
 // elector is a running LeaderElector.
@@ -38,8 +39,8 @@ type elector struct {
 	done chan struct{}
 }
 
-func clientGoAdapter() lockproof.Adapter[elector] {
-	c := new(electionClient)
+func clientGoAdapter(defaults bool) lockproof.Adapter[elector] {
+	c := &electionClient{defaults: defaults}
 	return lockproof.Adapter[elector]{
 		Name: "client-go leader election", Lease: "renewed", LossCallback: true, Connect: c.connect,
 		SetWallOffset: func(offset time.Duration) { c.offset.Store(int64(offset)) },
@@ -81,7 +82,11 @@ func (c *electionClient) campaign(ctx context.Context, call *lockproof.Call, try
 		LeaseMeta: meta.ObjectMeta{Namespace: call.Namespace, Name: "election-" + hex.EncodeToString([]byte(call.Name))},
 		Client:    c.leases, LockConfig: resourcelock.ResourceLockConfig{Identity: id},
 	}}
-	config := electionConfig(call.TTL, call.RenewEvery, lease)
+	retryPeriod := call.RenewEvery
+	if c.defaults {
+		retryPeriod = libraries.DefaultRetryPeriod(call.TTL)
+	}
+	config := electionConfig(call.TTL, retryPeriod, lease)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	if try {

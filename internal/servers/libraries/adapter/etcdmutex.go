@@ -16,8 +16,9 @@ import (
 	"github.com/lockproof/lockproof/internal/servers/connect"
 )
 
-// The library renews a Session every ttl/3 and waits with a watch, so only the ttl applies.
-func etcdMutexAdapter() lockproof.Adapter[*etcdLock] {
+// The library renews a Session every ttl/3 and waits with a watch, so only the ttl applies,
+// with or without defaults.
+func etcdMutexAdapter(bool) lockproof.Adapter[*etcdLock] {
 	c := new(etcdClient)
 	return lockproof.Adapter[*etcdLock]{
 		Name: "etcd concurrency.Mutex", Lease: "renewed", LossCallback: true, Connect: c.connect,

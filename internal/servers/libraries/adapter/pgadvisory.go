@@ -18,12 +18,12 @@ import (
 // connection every renew_every, and closes it if a ping gets no reply for a ttl.
 //
 // A lock of this adapter is the function that releases it.
-func pgAdvisoryAdapter() lockproof.Adapter[func() error] {
+func pgAdvisoryAdapter(defaults bool) lockproof.Adapter[func() error] {
 	var pool *pgxpool.Pool
 	return lockproof.Adapter[func() error]{
 		Name: "pg_advisory_lock with pgx", Lease: "connection", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
-			pool, err = connectPostgres(env)
+			pool, err = connectPostgres(env, defaults)
 			return err
 		},
 		Disconnect: func() { pool.Close() },
@@ -38,7 +38,7 @@ func pgAdvisoryAdapter() lockproof.Adapter[func() error] {
 }
 
 // connectPostgres returns a pool of unlimited size that has a connection through the proxy.
-func connectPostgres(env lockproof.Env) (*pgxpool.Pool, error) {
+func connectPostgres(env lockproof.Env, defaults bool) (*pgxpool.Pool, error) {
 	config, err := pgxpool.ParseConfig(cmp.Or(os.Getenv(connect.PostgresVariable), "postgres://"+env.Address+"/postgres?sslmode=disable"))
 	if err != nil {
 		return nil, err
@@ -47,8 +47,10 @@ func connectPostgres(env lockproof.Env) (*pgxpool.Pool, error) {
 	config.ConnConfig.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", env.Address)
 	}
-	// The pool would ping a connection that was idle for a second, which adds a round trip to some acquires.
-	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	if !defaults {
+		// The pool would ping a connection that was idle for a second, which adds a round trip to some acquires.
+		config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), env.TTL)
 	defer cancel()
 	pool, err := pgxpool.NewWithConfig(context.Background(), config)

@@ -18,13 +18,15 @@ import (
 const maxRedisTimeout = 3 * time.Second
 
 // connectRedis returns a client that has a connection through the proxy.
-func connectRedis(env lockproof.Env) (*redis.Client, error) {
+func connectRedis(env lockproof.Env, defaults bool) (*redis.Client, error) {
 	o, err := redis.ParseURL(cmp.Or(os.Getenv(connect.RedisVariable), "redis://"+env.Address))
 	if err != nil {
 		return nil, err
 	}
 	o.Addr, o.Username, o.Password = env.Address, env.User, env.Password
-	o.ReadTimeout, o.ContextTimeoutEnabled = min(env.RequestTimeout, maxRedisTimeout), true
+	if !defaults {
+		o.ReadTimeout, o.ContextTimeoutEnabled = min(env.RequestTimeout, maxRedisTimeout), true
+	}
 	client := redis.NewClient(o)
 	if err := client.Ping(context.Background()).Err(); err != nil {
 		return nil, errors.Join(err, client.Close())

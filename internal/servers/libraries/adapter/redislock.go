@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lockproof/lockproof/adapters/go/lockproof"
+	"github.com/lockproof/lockproof/internal/servers/libraries"
 )
 
 // obtainTimeout outlasts any run. Without a deadline, Obtain gives up after one ttl.
@@ -20,7 +21,7 @@ type redislockLock struct {
 	stop func()
 }
 
-func redislockAdapter() lockproof.Adapter[redislockLock] {
+func redislockAdapter(defaults bool) lockproof.Adapter[redislockLock] {
 	var client *redis.Client
 	var locks *redislock.Client
 	obtain := func(ctx context.Context, call *lockproof.Call, strategy redislock.RetryStrategy) (redislockLock, error) {
@@ -37,7 +38,7 @@ func redislockAdapter() lockproof.Adapter[redislockLock] {
 	return lockproof.Adapter[redislockLock]{
 		Name: "redislock", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
-			client, err = connectRedis(env)
+			client, err = connectRedis(env, defaults)
 			if err == nil {
 				locks = redislock.New(client)
 			}
@@ -48,6 +49,9 @@ func redislockAdapter() lockproof.Adapter[redislockLock] {
 			return obtain(ctx, call, redislock.NoRetry())
 		},
 		Acquire: func(ctx context.Context, call *lockproof.Call) (redislockLock, error) {
+			if defaults {
+				return obtain(ctx, call, redislock.LinearBackoff(libraries.RedislockBackoff))
+			}
 			return obtain(ctx, call, redislock.LinearBackoff(call.PollEvery))
 		},
 		Release: func(ctx context.Context, l redislockLock) error {

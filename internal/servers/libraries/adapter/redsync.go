@@ -20,12 +20,21 @@ type redsyncLock struct {
 	stop  func()
 }
 
-func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
+// redsyncOptions returns the options of the Mutex for a call. A fixed retry delay keeps waiters that
+// began together in step, so only one of them gets the lock in each delay. The default is random.
+func redsyncOptions(call *lockproof.Call, defaults bool) []redsync.Option {
+	if defaults {
+		return []redsync.Option{redsync.WithExpiry(call.TTL)}
+	}
+	return []redsync.Option{redsync.WithExpiry(call.TTL), redsync.WithRetryDelay(call.PollEvery)}
+}
+
+func redsyncAdapter(defaults bool) lockproof.Adapter[*redsyncLock] {
 	var client *redis.Client
 	var locks *redsync.Redsync
 	acquire := func(lock func(*redsync.Mutex, context.Context) error) func(context.Context, *lockproof.Call) (*redsyncLock, error) {
 		return func(ctx context.Context, call *lockproof.Call) (*redsyncLock, error) {
-			l := &redsyncLock{mutex: locks.NewMutex(redisKey(call), redsync.WithExpiry(call.TTL), redsync.WithRetryDelay(call.PollEvery))}
+			l := &redsyncLock{mutex: locks.NewMutex(redisKey(call), redsyncOptions(call, defaults)...)}
 			if err := lock(l.mutex, ctx); redsyncTaken(err) {
 				return nil, lockproof.ErrHeld // also after Lock's 32 tries
 			} else if err != nil {
@@ -39,7 +48,7 @@ func redsyncAdapter() lockproof.Adapter[*redsyncLock] {
 	return lockproof.Adapter[*redsyncLock]{
 		Name: "redsync", Lease: "renewed", LossCallback: true,
 		Connect: func(env lockproof.Env) (err error) {
-			client, err = connectRedis(env)
+			client, err = connectRedis(env, defaults)
 			if err == nil {
 				locks = redsync.New(goredis.NewPool(client))
 			}
