@@ -169,7 +169,7 @@ With --survive, the final trial repeats each outage 30 times and takes 45 ttl.`,
 }
 
 func peersCommand() *cobra.Command {
-	var f targetFlags
+	f := targetFlags{defaults: true}
 	var faults faultFlags
 	var c bench.PeersConfig
 	var names []string
@@ -177,8 +177,11 @@ func peersCommand() *cobra.Command {
 		Use:   "peers",
 		Short: "Compare locks on one server",
 		Long: `Peers compares other locks with the reference lock: on the same server, with the
-same settings, in turns. If the backend has no store for the reference, the
-first subject takes its place.
+same ttl, in turns. A lib: subject otherwise keeps its library's defaults. If
+the backend has no store for the reference, the first subject takes its place.
+
+Beside the times it shows the round trips until a free lock is granted (trips),
+and the requests of all clients for each grant, with the release (reqs).
 
 Order has a price. So libraries that serve their waiters in order, as etcd's
 Mutex does, are compared with reference/fair. To choose yourself, give reference

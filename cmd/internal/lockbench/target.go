@@ -27,6 +27,7 @@ import (
 type targetFlags struct {
 	subject, backend string
 	processes        bool
+	defaults         bool // a lib: subject keeps its library's default settings
 	ttl, renew       time.Duration
 	application      lookup.ApplicationFlags
 	output           outputFlags
@@ -71,6 +72,9 @@ func (f *targetFlags) find(ctx context.Context, name string) (subjects.Subject, 
 	}
 	if f.processes && scenario.Simulated(f.backend) {
 		return subjects.Subject{}, errors.New("--processes needs a real server: select one with --backend")
+	}
+	if f.defaults && strings.HasPrefix(name, scenario.LibraryPrefix) {
+		return lookup.LibraryWithDefaults(ctx, name, f.backend)
 	}
 	return lookup.Subject(ctx, name, f.backend, f.processes, lookup.Trusted)
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // librarySubject returns a lib:NAME subject. It needs no trust, because its program is [Full].
-func librarySubject(ctx context.Context, name, backendName string) (subjects.Subject, error) {
+// The argument defaults says whether its adapter runs with [libraries.DefaultsFlag].
+func librarySubject(ctx context.Context, name, backendName string, defaults bool) (subjects.Subject, error) {
 	l, err := libraries.Find(name)
 	if err != nil {
 		return subjects.Subject{}, err
@@ -25,12 +26,24 @@ func librarySubject(ctx context.Context, name, backendName string) (subjects.Sub
 	if err != nil {
 		return subjects.Subject{}, fmt.Errorf("subject %s needs %w", name, err)
 	}
-	s, err := world.Command(ctx, name, full, "adapter", name)
+	command, describe := []string{full, "adapter", name}, l.DescribeSettings
+	if defaults {
+		command, describe = []string{full, "adapter", libraries.DefaultsFlag, name}, l.DescribeDefaults
+	}
+	s, err := world.Command(ctx, name, command...)
 	if err != nil {
 		return s, err
 	}
-	s.ValidateSettings, s.DescribeSettings = l.ValidateSettings, l.DescribeSettings
+	s.ValidateSettings, s.DescribeSettings = l.ValidateSettings, describe
 	return s, nil
+}
+
+// LibraryWithDefaults is like Subject for a lib:NAME, but the library keeps its own default settings.
+func LibraryWithDefaults(ctx context.Context, name, backendName string) (subjects.Subject, error) {
+	if err := CheckLinked(ctx, name, backendName); err != nil {
+		return subjects.Subject{}, err
+	}
+	return librarySubject(ctx, name, backendName, true)
 }
 
 // Peers returns the names of the subjects to compare with the reference lock on a backend.

@@ -42,7 +42,7 @@ func Subject(ctx context.Context, name, backend string, processes bool, t Trust)
 		return commandSubject(ctx, name, backend, t)
 	}
 	if strings.HasPrefix(name, scenario.LibraryPrefix) {
-		return librarySubject(ctx, name, backend)
+		return librarySubject(ctx, name, backend, false)
 	}
 	s, err := registry.Find(name)
 	if err != nil || !processes {

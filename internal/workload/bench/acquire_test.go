@@ -9,6 +9,7 @@ import (
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
+	"github.com/lockproof/lockproof/locktest/subject"
 )
 
 func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
@@ -77,4 +78,13 @@ func TestPeersSaysWhoIsFaster(t *testing.T) {
 			t.Errorf("%+v", c)
 		}
 	}
+}
+
+func TestPeersSaysWhichSettingsWereUsed(t *testing.T) {
+	described := variant(t, "described", nil, nil)
+	described.DescribeSettings = func(s subject.Settings) string { return "Lease " + s.TTL.String() }
+	r := must(t)(bench.Peers(t.Context(), bench.PeersConfig{
+		Target: reference(t), Peers: []subjects.Subject{described, builtIn(t, "dynamolock")}, Samples: 6,
+	}))
+	wantText(t, strings.Join(r.Notes, "\n"), "described: with Lease 2s.\ndynamolock: offered a poll interval of 200ms")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/subjects"
+	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -116,7 +117,7 @@ func (c PeersConfig) Validate() error {
 	return distinct("subject", names)
 }
 
-// Peers compares locks on one server with the same settings. The locks take turns in alternating
+// Peers compares locks on one server with the same lease. The locks take turns in alternating
 // order, such as A B C, C B A, so that a gradual change in the speed of the host affects all of
 // them alike.
 func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
@@ -180,11 +181,28 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 	}
 	b.Notef("Hand-off and burst have %d clients. Failover is after a crash.", rows[len(rows)-1].clients)
 	for i, t := range targets {
-		if names[i] != t.name() {
-			b.Notef("%s: %s.", names[i], t.name())
+		if text := t.describePeer(names[i]); text != "" {
+			b.Notef("%s: %s.", names[i], text)
 		}
 	}
 	return b.finish(ctx, err, compare(b.Cells, names))
+}
+
+// describePeer returns what the short name of the lock leaves out: its full name and its settings.
+// It says nothing of the reference lock's settings, because apart from the lease they are its defaults.
+func (t Target) describePeer(short string) string {
+	var parts []string
+	if short != t.name() {
+		parts = append(parts, t.name())
+	}
+	switch s := t.scenario(1).Settings(0); {
+	case t.Subject.DescribeSettings != nil:
+		parts = append(parts, "with "+t.Subject.DescribeSettings(s))
+	case t.Subject.Name != reference.Name && t.Subject.Name != reference.Fair().Name:
+		parts = append(parts, fmt.Sprintf("offered a poll interval of %s and a request timeout of %s",
+			duration(s.PollEvery), duration(s.RequestTimeout)))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // peerNames returns a short name for each target. For a built-in library, that is the subject's
