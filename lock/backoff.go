@@ -115,5 +115,6 @@ func (b *backoff) awaitChange(ctx context.Context, key string, v *view) (*view, 
 	if reached, err := b.pause(ctx, until); !reached {
 		return nil, err
 	}
+	b.window = 0 // the holder has expired, which is progress
 	return v, nil
 }

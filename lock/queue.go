@@ -162,7 +162,7 @@ func (a *call) outlast(ctx context.Context, others []ticket) error {
 	}
 	turns := append(writersAmong(ahead), last) // readers pass together, and take little time
 	for guess := turns[(len(turns)-1)/2].view; len(turns) > 0; guess = nil {
-		half := (len(turns)-1) / 2
+		half := (len(turns) - 1) / 2
 		if err := a.awaitRemoval(ctx, a.behind(half), turns[half], guess); err != nil {
 			return err
 		}
