@@ -27,7 +27,7 @@ FILES = $(notdir $(wildcard $(PKG)/*.go))
 judges = -skip=^(TestScripts|TestPinnedTraceHashes|TestVerdictsGolden|TestHashIsStable)$$
 else
 mutated = lock
-FILES = core.go core_table.go shared.go
+FILES = core.go core_table.go shared.go evict.go
 judges = -tags=mutants -run=^TestCampaign$$
 endif
 spared = $(filter-out $(FILES) %_test.go,$(notdir $(wildcard $(mutated)/*.go)))

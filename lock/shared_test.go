@@ -496,6 +496,7 @@ func TestReaderWhoseKeyCannotBeReadStaysListed(t *testing.T) {
 		})
 		for !refused.Load() {
 			mustRelease(t, mustAcquire(t, p[1].Client, "k", shared()))
+			synctest.Wait()
 		}
 		if _, err := p[2].TryAcquire(t.Context(), "k"); !errors.Is(err, lock.ErrHeld) {
 			t.Errorf("a writer while a reads: %v", err)
