@@ -1,4 +1,5 @@
-// Package load runs ordinary workloads against a store of finite capacity, on a fake clock.
+// Package load runs ordinary workloads against a store of finite capacity, on a fake clock. They were
+// written from the lock's documentation alone, and so share nothing with the tests of package lock.
 package load
 
 import (
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/backends/memory"
+	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -111,6 +113,7 @@ var scenarios = []scenario{
 }
 
 func TestWorkloads(t *testing.T) {
+	slow.Test(t)
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) { synctest.Test(t, sc.run) })
 	}
