@@ -22,8 +22,8 @@ type Config struct {
 	// TTL/2, since no lease can be kept on a slower store. Meanwhile the request is sent again: after a
 	// twentieth of the TTL, at most 1.5 s, and then at growing intervals of up to a fifth of the TTL.
 	RequestTimeout time.Duration
-	// PollEvery is the longest time between two reads of a waiter that cannot watch the store. It
-	// reads more often at first. Default TTL/10, at most 3 s.
+	// PollEvery is the longest pause of a waiter that cannot watch the store, or that keeps losing
+	// races for the lock. Its first pauses are shorter. Default TTL/10, at most 3 s.
 	PollEvery time.Duration
 	// Fair serves waiters in order. Each stores a ticket, and renews it like a lease of TTL, at most
 	// 30 s. If A's ticket is stored before B calls, and A keeps it alive, B is not granted first,

@@ -48,12 +48,15 @@
 // Waiters are served in no order, so a near or busy client can take every grant. Config.Fair
 // changes that, at a price.
 //
+// Each waiter sends about one request in every Config.PollEvery, so a crowd needs a store with that capacity.
+//
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.
 //
 // # Reading the source
 //
 // Begin with core.go, which has the four rules and shows why leases never overlap. On top of it are
-// shared mode (shared.go), order (queue.go) and repeated requests (repeat.go), which acquire.go puts
-// together. docs/reference/lock-protocol.md specifies the protocol for other languages.
+// shared mode (shared.go, evict.go), order (queue.go), pauses between tries (backoff.go) and repeated
+// requests (repeat.go), which acquire.go puts together. docs/reference/lock-protocol.md specifies the
+// protocol for other languages.
 package lock

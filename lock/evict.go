@@ -18,7 +18,7 @@ import (
 // shortList is the number of readers up to which a list is cheap to go through.
 const shortList = 16
 
-// outlastReaders evicts the readers ids for the writer h, and renews h meanwhile. Each renewal drops
+// outlastReaders evicts the readers of v for the writer h, and renews h meanwhile. Each renewal drops
 // those that are done, so that other callers need not look for them.
 func (a *call) outlastReaders(ctx context.Context, h *hold, v *view) error {
 	evicted := a.evicted
@@ -52,27 +52,30 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64) error {
 		a.noteObstacle(a.heldBy(live[0], token))
 	}
 	t := a.behind(len(live) - 1)
-	errs := make([]error, len(ids))
-	_ = parallel(a.rt, len(ids), func(i int) error {
-		errs[i] = a.evict(ctx, t, ids[i], claim{guess: keys[i], check: func(v *view) error {
+	return parallel(a.rt, len(ids), func(i int) error {
+		tried := false
+		err := a.evict(ctx, t, ids[i], claim{guess: keys[i], check: func(v *view) error {
 			switch {
 			case !a.isOpen(v):
 				return a.checkWait(a.heldBy(v, token))
-			case len(live) > 0 && v != keys[i] && a.isOpen(keys[i]):
-				return a.checkWait(a.obstacle) // a retry must not outlast the wait limit
+			case tried && len(live) > 0: // retries must leave the time to give the record back
+				return a.checkWait(a.obstacle)
 			}
+			tried = true
 			return nil
 		}})
-		if errs[i] == nil {
+		if err == nil {
 			a.evicted.add(ids[i])
 		}
-		return nil
+		return err
 	})
-	return errors.Join(errs...)
 }
 
 // evict waits until the key of a reader is open, and makes sure that it has been written without a
-// holder, by this client or by another. Then it deletes the key in the background.
+// holder, by this client or by another. Then it deletes the key in the background. It paces its
+// requests as t does.
+//
+// Even a stale read proves such a write, because a reader never takes its key a second time.
 func (s *session) evict(ctx context.Context, t *table, id string, c claim) error {
 	key := s.readerKey(id)
 	written := false
@@ -107,7 +110,7 @@ func createIfAbsent(v *view) (*record, error) {
 }
 
 // evictOpen evicts those of the readers ids whose keys are open, and returns their ids. keys has a
-// guess for each, or nil.
+// version of each key, or nil if it has to be read.
 func (s *session) evictOpen(ctx context.Context, ids []string, keys []*view) (*idSet, error) {
 	evicted := new(idSet)
 	return evicted, parallel(s.rt, len(ids), func(i int) error {

@@ -70,7 +70,7 @@ func (s *session) findReaders(ctx context.Context, ids []string) ([]*view, error
 			if err != nil {
 				return nil, err
 			}
-			ids = without(ids, without(ids, v.Readers))
+			ids = slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(v.Readers, id) })
 		}
 	}
 	return nil, nil

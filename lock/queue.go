@@ -4,7 +4,7 @@ package lock
 //
 // A ticket is a lease on a key of its own, numbered above all the tickets that its waiter has seen.
 // No two waiters write the same key, so none can lose a race to join, however distant it is. Each
-// waiter watches only the last ticket that is in its way.
+// waiter watches only one ticket at a time.
 //
 // If A's ticket is stored before B calls, then every scan of B finds it, and B's ticket comes after
 // it. So B does not go for the lock until A's ticket is gone. Two waiters that arrive together may
