@@ -61,7 +61,8 @@ func (a *call) noteReader(ctx context.Context, v, ticket *view) error {
 func (s *session) findReaders(ctx context.Context, ids []string) ([]*view, error) {
 	for batch := outermost(ids); len(batch) > 0; batch = ids[max(0, len(ids)-2*len(batch)):] {
 		keys, err := s.readerKeys(ctx, batch)
-		if keys = withHolders(keys); err != nil || len(keys) > 0 {
+		keys = withHolders(keys)
+		if err != nil || len(keys) > 0 {
 			return keys, err
 		}
 		ids = without(ids, batch)
