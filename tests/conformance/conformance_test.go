@@ -57,7 +57,7 @@ func TestAllBackends(t *testing.T) {
 
 // connectStore opens the store for another client, through the address via if it is not
 // empty.
-func connectStore(t *testing.T, opened backend.Instance, client int, via string) lock.Store {
+func connectStore(t testing.TB, opened backend.Instance, client int, via string) lock.Store {
 	t.Helper()
 	c, err := opened.Connect(t.Context(), client, via)
 	if err != nil {

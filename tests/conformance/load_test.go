@@ -27,21 +27,50 @@ func TestLoadOnServers(t *testing.T) {
 			continue
 		}
 		t.Run(k.Name, func(t *testing.T) {
-			opened, err := k.Open(t.Context(), backend.Options{Namespace: fmt.Sprintf("lockproof-load-%016x", lock.SystemRuntime{}.Uint64())})
-			require.Server(t, k.Server, err)
-			t.Cleanup(func() { storetest.Must(t, opened.Close()) })
-			t.Run("readers", func(t *testing.T) { testCrowdOfReaders(t, opened) })
+			opened := openForLoad(t, k)
+			t.Run("readers", func(t *testing.T) { t.Log(startCrowd(t, opened, lock.Shared, false).finish(time.Minute)) })
 			t.Run("backlog", func(t *testing.T) { testBacklog(t, opened) })
 		})
 	}
 }
 
-func testCrowdOfReaders(t *testing.T, opened backend.Instance) {
-	l := newLoad(t, opened, 128, lock.Config{})
-	for i := range l.clients {
-		l.start(i, "crowd", lock.Shared, 10*time.Millisecond)
+// BenchmarkCrowd measures how many grants a second one lock can give in each mode, while a crowd waits.
+// One crowd is enough for that, so run it with -benchtime 1x.
+func BenchmarkCrowd(b *testing.B) {
+	for _, k := range sdk.Stores() {
+		b.Run(k.Name, func(b *testing.B) {
+			opened := openForLoad(b, k)
+			for _, mode := range []lock.Mode{lock.Exclusive, lock.Shared} {
+				for _, fair := range []bool{false, true} {
+					b.Run(fmt.Sprintf("%s,fair=%t", mode, fair), func(b *testing.B) {
+						for b.Loop() {
+							l := startCrowd(b, opened, mode, fair)
+							l.finish(time.Minute)
+							granted := float64(l.granted.Load())
+							b.ReportMetric(granted/l.elapsed.Seconds(), "grants/s")
+							b.ReportMetric(float64(l.requests.Load()+l.watches.Load())/granted, "requests/grant")
+						}
+					})
+				}
+			}
+		})
 	}
-	t.Log(l.finish(time.Minute))
+}
+
+func openForLoad(t testing.TB, k backend.Kind) backend.Instance {
+	opened, err := k.Open(t.Context(), backend.Options{Namespace: fmt.Sprintf("lockproof-load-%016x", lock.SystemRuntime{}.Uint64())})
+	require.Server(t, k.Server, err)
+	t.Cleanup(func() { storetest.Must(t, opened.Close()) })
+	return opened
+}
+
+// startCrowd lets 128 clients ask for one lock at once, and hold it for 10 ms.
+func startCrowd(t testing.TB, opened backend.Instance, mode lock.Mode, fair bool) *load {
+	l := newLoad(t, opened, 128, lock.Config{Fair: fair})
+	for i := range l.clients {
+		l.start(i, fmt.Sprintf("crowd-%s-%t", mode, fair), mode, 10*time.Millisecond)
+	}
+	return l
 }
 
 // testBacklog checks that the queue behind one long job drains while further jobs keep arriving.
@@ -76,18 +105,19 @@ func testBacklog(t *testing.T, opened backend.Instance) {
 
 // A load is a set of clients, each of which makes one call.
 type load struct {
-	t       *testing.T
+	t       testing.TB
 	ctx     context.Context
 	giveUp  context.CancelFunc
 	clients []*lock.Client
 	errs    []error // by client
 	began   time.Time
+	elapsed time.Duration // until the last call had ended
 	calls   sync.WaitGroup
 
 	granted, requests, watches atomic.Int64
 }
 
-func newLoad(t *testing.T, opened backend.Instance, clients int, config lock.Config) *load {
+func newLoad(t testing.TB, opened backend.Instance, clients int, config lock.Config) *load {
 	l := &load{t: t, errs: make([]error, clients)}
 	l.ctx, l.giveUp = context.WithCancel(t.Context())
 	var stores [8]lock.Store
@@ -116,7 +146,7 @@ func (l *load) start(i int, name string, mode lock.Mode, hold time.Duration) {
 func (l *load) finish(limit time.Duration) string {
 	defer time.AfterFunc(limit, l.giveUp).Stop()
 	l.calls.Wait()
-	elapsed := time.Since(l.began)
+	l.elapsed = time.Since(l.began)
 	for _, c := range l.clients { // Close waits for housekeeping, which is part of the cost
 		l.calls.Go(func() { _ = c.Close(l.t.Context()) })
 	}
@@ -132,7 +162,7 @@ func (l *load) finish(limit time.Duration) string {
 		l.t.Errorf("more than %d requests and watches per grant", maxCost)
 	}
 	return fmt.Sprintf("%d of %d calls granted in %.2f s, for %.1f requests and %.1f watches per grant",
-		granted, len(l.clients), elapsed.Seconds(), requests, watches)
+		granted, len(l.clients), l.elapsed.Seconds(), requests, watches)
 }
 
 // loadStore counts calls. It is no Lister, because the lock needs none to grant or release.
