@@ -73,7 +73,8 @@ type Hooks struct {
 	// time that it took and its error.
 	Acquiring func(name string)
 	Waited    func(name string, d time.Duration, err error)
-	// Conflict is called for each write of a lock's record that conflicts.
+	// Conflict is called for each write of a lock's record that conflicts. One that was to create
+	// the record does not count, because a client may only have guessed that there is none.
 	Conflict func(name string)
 	// Lost is called after a lease has ended without having been released.
 	Lost func(*Lease, *LostError)

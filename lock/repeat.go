@@ -55,21 +55,23 @@ func (r *repeater) scan(ctx context.Context, dir string) (map[string]Record, err
 
 // CompareAndSwap implements Store.
 func (r *repeater) CompareAndSwap(ctx context.Context, key string, old Revision, value []byte) (Revision, error) {
-	return r.write(ctx, key, func(ctx context.Context) (Revision, error) { return r.link.store.CompareAndSwap(ctx, key, old, value) })
+	return r.write(ctx, key, old, func(ctx context.Context) (Revision, error) {
+		return r.link.store.CompareAndSwap(ctx, key, old, value)
+	})
 }
 
 // Delete implements Store.
 func (r *repeater) Delete(ctx context.Context, key string, old Revision) error {
-	_, err := r.write(ctx, key, func(ctx context.Context) (Revision, error) { return "", r.link.store.Delete(ctx, key, old) })
+	_, err := r.write(ctx, key, old, func(ctx context.Context) (Revision, error) { return "", r.link.store.Delete(ctx, key, old) })
 	return err
 }
 
-func (r *repeater) write(ctx context.Context, key string, request func(context.Context) (Revision, error)) (Revision, error) {
+func (r *repeater) write(ctx context.Context, key string, old Revision, request func(context.Context) (Revision, error)) (Revision, error) {
 	revision, copies, err := repeat(ctx, r, request)
 	if copies > 1 && errors.Is(err, ErrRefused) {
 		return "", indefinite(err) // another copy may have been applied
 	}
-	if hook := r.cfg.Hooks.Conflict; hook != nil && key == r.name && errors.Is(err, ErrConflict) {
+	if hook := r.cfg.Hooks.Conflict; hook != nil && key == r.name && old != "" && errors.Is(err, ErrConflict) {
 		hook(r.name)
 	}
 	return revision, err
