@@ -7,8 +7,9 @@
 (* Clients may crash, pause and give up. Writes and replies may be lost,   *)
 (* late or repeated. Reads may be stale by any amount, so they need no     *)
 (* action of their own. A write that is based on an old revision has no    *)
-(* effect (rule 1), which leaves two things that a stale read can do. Any  *)
-(* key may seem absent, and a reader may find its id in an old record.     *)
+(* effect (rule 1), which leaves three things that a stale read can do.    *)
+(* Any key may seem absent, a reader may find its id in an old record, and *)
+(* a reader's key may seem to have no holder because it once had none.     *)
 (*                                                                         *)
 (* Time is true time in ticks, and timers count down. A clock is modeled   *)
 (* by its error over one lease. All leases have the same ttl.              *)
@@ -25,6 +26,7 @@ CONSTANTS
     Reliable,       \* TRUE if each write is applied and answered at once, to allow for more calls
     WallClock,      \* TRUE for takeover by wall clock
     Deletion,       \* TRUE if the lock's record may be deleted, as readers' keys always may
+    FirstToken,     \* TRUE if a reader may find the read token too small, and raise it
     Broken          \* the rule that clients get wrong, or "none"
 
 VARIABLES
@@ -33,7 +35,7 @@ VARIABLES
     net,     \* the writes in flight that the store may still apply
     call,    \* the state of each call
     known,   \* the readers whose ids others may have seen
-    evicted, \* the readers whose eviction the store has acknowledged
+    evicted, \* the readers whose keys have at some time existed without a holder
     granted  \* the latest grant; only TokenOrder uses this
 vars == <<store, opensIn, net, call, known, evicted, granted>>
 
@@ -112,10 +114,13 @@ Send(c, base, new) ==
 WithoutReaders(v, gone) ==
     [v EXCEPT !.readers = @ \ gone, !.readToken = IF v.readers \subseteq gone THEN 0 ELSE @]
 
-\* A write that replaces an open version may drop readers that were evicted before.
+\* Any write of the lock's record may drop readers that were evicted before. Clients leave that to
+\* the owner of the list, but only to save requests, so the model has no owner.
 Swept(v) == {WithoutReaders(v, gone) : gone \in SUBSET (v.readers \cap evicted)}
 
-\* A call that finds its own id, after a write in doubt, writes again.
+\* A call that finds its own id, after a write in doubt, writes again. The last case is a create
+\* after a stale read, after old news from a watch, or on a wrong guess. If the key exists and is
+\* never deleted, such a create can only conflict, so it is left out.
 Take(c) ==
     LET k == KeyOf(c) IN
     /\ call[c].state = "acquiring"
@@ -124,10 +129,12 @@ Take(c) ==
        \/ Deletable(k) /\ Send(c, Absent, TakenBy(c, Absent))
     /\ UNCHANGED call
 
+\* A writer drops the readers that it has evicted so far. If that empties the list, Receive grants
+\* the lock. A client that first renews once more holds it for a part of that time.
 Renew(c) ==
     LET v == store[KeyOf(c)] IN
     /\ Leased(c) /\ v.holder = c
-    /\ Send(c, v, v)
+    /\ \E new \in IF Broken = "renewal-drops-readers" THEN {WithoutReaders(v, Reader)} ELSE Swept(v) : Send(c, v, new)
     /\ IF Broken = "lease-without-reply" THEN call' = [call EXCEPT ![c].left = LongestLease] ELSE UNCHANGED call
 
 ClearReaders(c) ==
@@ -172,20 +179,26 @@ Stop(c) ==
 (***************************************************************************)
 (* Writes that leave a key without a holder take one step, and anybody may *)
 (* make them. Their conditions stay true for as long as the revision does, *)
-(* so such a step also stands for a write that was sent long ago.          *)
+(* so such a step also stands for a write that was sent long ago. That     *)
+(* includes a create on a wrong guess, which is applied after a deletion.  *)
 (***************************************************************************)
 Vacated(v) == [v EXCEPT !.exists = TRUE, !.holder = Nobody]
 
+\* A writer that gives up drops the readers that it has evicted. A reader that leaves its key
+\* without a holder has evicted itself, since others cannot tell who wrote that version.
 Free(c) ==
     LET v == store[KeyOf(c)] IN
     /\ call[c].state = "done" /\ v.holder = c
-    /\ Put(KeyOf(c), Vacated(IF Broken = "release-drops-readers" THEN WithoutReaders(v, Reader) ELSE v), 0)
-    /\ UNCHANGED <<call, known, evicted, granted>>
+    /\ \E new \in IF Broken = "release-drops-readers" THEN {WithoutReaders(v, Reader)} ELSE Swept(v) :
+        Put(KeyOf(c), Vacated(new), 0)
+    /\ evicted' = evicted \cup ({c} \cap Reader)
+    /\ UNCHANGED <<call, known, granted>>
 
-\* A failed call rewrites the open version on which its write in doubt was based.
-Invalidate ==
-    /\ Open(LockKey)
-    /\ Put(LockKey, Vacated(store[LockKey]), 0)
+\* Anybody may rewrite the open record, and leave its token as it is. A failed call does so to make
+\* its write in doubt conflict, and a reader to shorten the list.
+Rewrite ==
+    /\ Open(LockKey) \/ Broken = "tidied-under-writer"
+    /\ \E new \in Swept(store[LockKey]) : Put(LockKey, Vacated(new), 0)
     /\ UNCHANGED <<call, known, evicted, granted>>
 
 \* This is Prune, the end of an eviction, or the second half of a release that deletes.
@@ -197,20 +210,29 @@ Delete(k) ==
 
 Listable == IF Broken = "listed-before-key" THEN Reader ELSE known
 
+\* A reader that finds the read token below its Config.FirstToken replaces it, even if it is listed
+\* already. To keep the model finite, no reader sees that happen twice.
+MayRaise == FirstToken /\ \A r \in Reader : Cardinality(call[r].listings) < 2
+
 \* A reader lists itself, and any others of which it has ever seen a ticket.
 List(ids) ==
     /\ Open(LockKey) \/ Broken = "reader-joins-writer"
-    /\ \E v \in Swept(Vacated(store[LockKey])) :
+    /\ \E v \in Swept(Vacated(store[LockKey])), raise \in {FALSE, MayRaise} :
         LET token == IF Broken = "reader-token-not-raised" /\ v.token > 0 THEN v.token ELSE v.token + 1
-            readToken == IF v.readers = {} THEN token ELSE v.readToken
+            readToken == IF v.readers = {} \/ raise THEN token ELSE v.readToken
         IN  /\ Put(LockKey, [v EXCEPT !.token = token, !.readToken = readToken, !.readers = @ \cup ids], 0)
             /\ call' = [c \in Call |->
-                   IF c \in ids /\ call[c].state # "done" THEN [call[c] EXCEPT !.listings = @ \cup {readToken}] ELSE call[c]]
+                   IF c \in v.readers \cup ids /\ call[c].state # "done"
+                   THEN [call[c] EXCEPT !.listings = @ \cup {readToken}] ELSE call[c]]
     /\ UNCHANGED <<known, evicted, granted>>
 
-\* An eviction is a write of the reader's open key. A read would not do: any key may seem absent.
+\* An eviction is a write of the reader's open key. To find no key would not do, since any key may
+\* seem absent. A client learns of an eviction from the reply to its own write, or by seeing the key
+\* without a holder. That read may be stale, so r stays in evicted whatever becomes of its key.
+\*
+\* A reader that is still acquiring its key must not be evicted, because it would take the key again.
 Evict(r) ==
-    /\ r \in Listable
+    /\ r \in Listable \/ Broken = "evicted-before-listed"
     /\ IF Broken = "evicted-by-read" THEN UNCHANGED <<store, opensIn, net>>
        ELSE Open(r) /\ Put(r, Vacated(store[r]), 0)
     /\ evicted' = evicted \cup {r}
@@ -268,7 +290,7 @@ Deliver ==
 
 Act ==
     \/ Tick
-    \/ Invalidate
+    \/ Rewrite
     \/ \E c \in Call : Take(c) \/ Renew(c) \/ Stop(c) \/ Free(c) \/ Recycle(c)
     \/ \E c \in Writer : ClearReaders(c)
     \/ \E r \in Reader : Enter(r) \/ Evict(r)
@@ -284,17 +306,20 @@ Spec == Init /\ [][Next]_vars
 (***************************************************************************)
 MutualExclusion == \A c \in Writer, d \in Call : Holds(c) /\ Holds(d) => c = d
 
-\* These two are the reason for MutualExclusion.
+\* These three are the reason for MutualExclusion.
 LeaseKeepsKeyClosed == \A c \in Call : call[c].left > 0 => store[KeyOf(c)].holder = c /\ ~Open(KeyOf(c))
+
+EvictionIsFinal == \A r \in evicted : call[r].state = "done"
 
 ReaderStaysListed == \A r \in Reader : call[r].left > 0 /\ call[r].listings # {} => r \in store[LockKey].readers
 
 \* Each grant has a greater token than the one before, except that a reader may have the same as
-\* another reader. Tokens restart when the lock's record is deleted.
+\* another reader. If the read token is raised, the readers on the list may enter with the old one
+\* or the new one. Tokens restart when the lock's record is deleted.
 TokenOrder ==
     [][ ~Deletion /\ (\E c \in Call : call[c].state # "holding" /\ call'[c].state = "holding") =>
         \/ granted'.token > granted.token
-        \/ granted'.token = granted.token /\ granted.shared /\ granted'.shared ]_vars
+        \/ (granted'.token = granted.token \/ FirstToken) /\ granted.shared /\ granted'.shared ]_vars
 
 (***************************************************************************)
 (* The lock's tokens grow without bound, but only their order matters, and *)

@@ -39,6 +39,7 @@ func small() []model {
 		{Name: "two writers, late creates", Set: []string{twoWriters, noReader, deletion, wallClock}},
 		{Name: "a writer and a reader", Set: short()},
 		{Name: "a writer and two readers, reliable network", Set: short(twoReaders, reliable)},
+		{Name: "a writer and two readers that raise their token", Set: short(twoReaders, reliable, "FirstToken = TRUE")},
 		{Name: "order of a writer and two readers", Module: queue},
 		{Name: "order of two writers, with failures", Module: queue, Set: twoWaiters("MaxFailures = 2")},
 	}, broken()...)
@@ -72,7 +73,8 @@ func broken() []model {
 	add("Lock", exclusion, writers, "blind-write", "lease-from-reply", "lease-without-reply", "no-local-end",
 		"no-drift-margin", "early-takeover", "renewal-ignored")
 	add("Lock", exclusion, short(), "reader-joins-writer", "writer-joins-readers", "readers-not-evicted", "evicted-by-read",
-		"listed-before-key", "key-created-twice", "lost-lease-renewed", "release-drops-readers")
+		"listed-before-key", "key-created-twice", "lost-lease-renewed", "release-drops-readers", "renewal-drops-readers",
+		"tidied-under-writer", "evicted-before-listed")
 	add("Lock", exclusion, short(deletion), "deleted-with-readers")
 	add("Lock", "TokenOrder", writers, "token-not-raised")
 	add("Lock", "TokenOrder", short(), "reader-token-not-raised")
