@@ -85,12 +85,16 @@ TakeTicket(c) ==
     /\ call' = [call EXCEPT ![c] = Scan(c, [In("waiting") EXCEPT !.number = number])]
     /\ UNCHANGED <<entered, failed, owed>>
 
-\* A waiter scans again when the last ticket in its way is gone.
+\* A waiter may scan again at any time: a ticket may have expired, or a watch may have reported a
+\* deletion wrongly. Only a scan lets it pass a ticket.
 Rescan(c) ==
-    /\ Scanned(c) /\ call[c].state = "waiting" /\ call[c].leaders = {}
-    /\ \E last \in Ahead(c) \ queue : \A t \in Ahead(c) : ~Before(last, t)
+    /\ Scanned(c) /\ call[c].state = "waiting" /\ call[c].leaders = {} /\ Ahead(c) # {}
     /\ call' = [call EXCEPT ![c] = Scan(c, @)]
     /\ UNCHANGED <<queue, entered, failed, owed>>
+
+\* A waiter with a watch waits for the last ticket in its way, and one that polls for several in
+\* turn. Whichever it chooses, it must scan again once all are gone.
+MustRescan(c) == Ahead(c) \cap queue = {} /\ Rescan(c)
 
 \* One scan may have found a reader but missed a writer that came just before it. The next scan
 \* cannot miss that writer.
@@ -128,7 +132,8 @@ Fail(c) ==
     /\ call' \in {call, [call EXCEPT ![c] = In("done")]}
     /\ UNCHANGED <<queue, entered, owed>>
 
-\* A ticket is deleted by its owner, or by another call once it has expired.
+\* A ticket is deleted by its owner, or by another call once it has expired. It does not matter
+\* which call that is: if the one that has deleted the first ticket stops, another is now the first.
 Delete(c) ==
     /\ c \in Ids(queue)
     /\ IF c \in failed THEN Broken # "dead-ticket-kept" ELSE call[c].state \in {"evicting", "done"}
@@ -144,10 +149,10 @@ Init ==
 
 Progress ==
     \E c \in Call :
-        \/ Arrive(c) \/ ReadKey(c) \/ TakeTicket(c) \/ Rescan(c) \/ Confirm(c)
+        \/ Arrive(c) \/ ReadKey(c) \/ TakeTicket(c) \/ MustRescan(c) \/ Confirm(c)
         \/ Enter(c) \/ NoticeListing(c) \/ Finish(c) \/ Delete(c)
 
-Next == Progress \/ \E c \in Call : Fail(c)
+Next == Progress \/ \E c \in Call : Rescan(c) \/ Fail(c)
 
 Spec == Init /\ [][Next]_vars
 
@@ -155,7 +160,7 @@ Spec == Init /\ [][Next]_vars
 \* both are readers.
 Order == \A b \in entered : owed[b] \subseteq entered \cup failed
 
-\* Every step uses something up, so no behavior is infinite. Hence every call ends, unless all
-\* are stuck.
+\* Every step uses something up, except for a scan that a waiter need not have made, and that
+\* holds up nobody else. Hence every call ends, unless all are stuck.
 NobodyIsStuck == (\E c \in Call : call[c].state # "done") => ENABLED Progress
 =============================================================================
