@@ -215,8 +215,37 @@ class Interoperation(unittest.TestCase):
 
         with mock.patch("redislock.Store.read", stale):
             self.assertEqual(self.tries(0, 29, 30), 30)
-        self.assertEqual(self.record(), {"v": 3, "token": 2})
+        self.assertEqual(self.record(), {"v": 3, "token": 4})  # each try has taken the record
         self.assert_idle()
+
+    def writes(self, call):
+        """Returns the keys that call writes or deletes, in order."""
+        with mock.patch("redislock.Store.write", autospec=True, side_effect=redislock.Store.write) as write:
+            call()
+        return [view.key for (_, view, _, _), _ in write.call_args_list]
+
+    def test_try_that_sees_a_reader_writes_nothing(self):
+        self.store(self.name, token=1, readers=["gone", "dead"], read_token=1)
+        self.store_dead(self.readers + "dead")
+        self.assertEqual(self.writes(lambda: self.assertIsNone(self.tries(0))), [])
+
+    def test_try_evicts_as_the_holder_and_drops_the_evicted(self):
+        self.store(self.name, token=1, readers=["gone", "dead", "evicted"], read_token=1)
+        self.store_dead(self.readers + "dead")
+        self.store(self.readers + "evicted", token=1)
+        gone, evicted = self.readers + "gone", self.readers + "evicted"
+        writes = self.writes(lambda: self.assertIsNone(self.tries(0)))
+        self.assertEqual(writes, [self.name, gone, gone, evicted, self.name])  # a key without a holder is only deleted
+        self.assertEqual(self.record(), {"v": 3, "token": 2, "readers": ["dead"], "read_token": 1})
+
+    def test_lost_races_cause_longer_pauses(self):
+        self.store(self.name, token=1)
+        cancel = mock.Mock(is_set=lambda: cancel.wait.call_count > 12)
+        with mock.patch("redislock.Store.read", lambda store, key, stop: redislock.absent(key)):
+            with mock.patch("redislock.now", return_value=0), mock.patch("random.uniform", max):
+                self.assertIsNone(redislock.Lock(CLIENT, self.name, ttl=10).acquire(wait=False, cancel=cancel))
+        pauses = [call.args[0] for call in cancel.wait.call_args_list]
+        self.assertEqual(pauses, [0] + [2**n / 256 for n in range(9)] + [1] * 3)
 
     def tries(self, *times):
         """Tries the lock at those times of a fake clock, and returns the first at which it is granted."""
@@ -233,6 +262,22 @@ class Interoperation(unittest.TestCase):
         self.store_dead(f"{self.queue}{2:020}-b-shared")
         self.assertEqual(self.tries(0, 29, 30), 30)
         self.assert_idle()
+
+    def test_one_waiter_deletes_the_expired_tickets(self):
+        first, second = f"{1:020}-a-exclusive", f"{2:020}-b-exclusive"
+        self.store_dead(self.queue + first)
+        self.store_dead(self.queue + second)
+        scan = redislock.Store.scan
+
+        def outrun(store, directory, stop):
+            views = scan(store, directory, stop)
+            if redislock.is_open(views[0]):
+                CLIENT.hdel("lockproof:" + directory, "revision:" + first, "value:" + first)
+            return views
+
+        with mock.patch("redislock.Store.scan", outrun):
+            self.assertIsNone(self.tries(0, 30))
+        self.assertEqual(list(self.records(self.queue)), [second])
 
     def give_up(self, waits):
         """Cancels an acquire once waits has returned."""

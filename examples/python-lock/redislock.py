@@ -14,6 +14,7 @@ import contextlib
 import json
 import math
 import os
+import random
 import secrets
 import socket
 import string
@@ -31,10 +32,11 @@ MAX_TICKET_TTL = 30  # a dead waiter delays the others for this long
 MAX_POLL = 3  # limits the delay after a missed notice
 MAX_REMEMBERED = 4096  # keys; forgetting one is safe, but starts its ttl again
 
-# Compare-and-swap, or a delete if the new revision is empty. It returns the current version, whether or not it has written.
+# Compare-and-swap, or a delete if the new revision is empty. It returns whether it has written, and the current version.
 SWAP = """
 local revision, value, old, new, record, channel, notice = unpack(ARGV)
-if (redis.call('HGET', KEYS[1], revision) or '') == old then
+local matches = (redis.call('HGET', KEYS[1], revision) or '') == old
+if matches then
     if new == '' then
         redis.call('HDEL', KEYS[1], revision, value)
     else
@@ -42,7 +44,7 @@ if (redis.call('HGET', KEYS[1], revision) or '') == old then
     end
     redis.pcall('PUBLISH', channel, notice)
 end
-return redis.call('HMGET', KEYS[1], revision, value)
+return {matches and 1 or 0, redis.call('HMGET', KEYS[1], revision, value)}
 """
 
 # One version of a key. revision is "" if the key does not exist. opens is when rule 3 lets this client replace it.
@@ -88,11 +90,32 @@ class Lock:
 
         on_lost is called on another thread if the lease is lost. Raises RedisError after failing for a ttl.
         """
+        cancel = cancel or threading.Event()
+        backoff = Backoff(self.store.poll, cancel)
         with self.store.client.pubsub() as notices, contextlib.suppress(Stopped):
             while True:
+                backoff.wait()
                 with contextlib.suppress(LeaseLost):  # of the ticket, or while it waited for readers
-                    return Call(self, wait, cancel or threading.Event(), notices).acquire(on_lost)
+                    return Call(self, wait, cancel, notices).acquire(on_lost)
         return None
+
+
+class Backoff:
+    """Slows down a loop that makes no progress, to about one round in each poll. Call wait before each round."""
+
+    def __init__(self, poll, stop):
+        self._poll = poll
+        self._stop = stop
+        self._pause = 0
+        self._began = -math.inf  # the last round
+
+    def wait(self):
+        if now() - self._began >= self._poll:  # the loop is new, or slow enough by itself
+            self._pause = 0
+        else:
+            self._stop.wait(random.uniform(self._pause / 2, self._pause))
+            self._pause = min(max(2 * self._pause, self._poll / 256), self._poll)
+        self._began = now()
 
 
 class Store:
@@ -125,8 +148,10 @@ class Store:
             value = json.dumps(present({**record, "beat": view.record["beat"] + 1}), separators=(",", ":"))
         arguments = *self._place(view.key), view.revision, revision, value, self._channel, notice(view.key)
         sent = now()
-        current = self._view(view.key, *self._request(stop, self.client.eval, SWAP, 1, *arguments))
-        return current._replace(sent=sent) if current.revision == revision else current
+        written, version = self._request(stop, self.client.eval, SWAP, 1, *arguments)
+        current = self._view(view.key, *version)
+        written_before = revision and current.revision == revision  # by a request whose reply was lost
+        return current._replace(sent=sent) if written or written_before else current
 
     def watch(self, notices, views, stop):
         """Sleeps until one of the views may have changed or is open, and for at most one poll."""
@@ -193,6 +218,7 @@ class Lease:
         self._delete = delete  # the key, on release
         self._base = None  # the View on which the last write to take the key was based
         self._last = None  # the View of the last acknowledged write
+        self._evicted = set()  # the readers that each further write drops from the list
         self._on_lost = None
         self._lost = False
         self._over = threading.Event()
@@ -228,14 +254,19 @@ class Lease:
 
     def _write(self, view, record, stop):
         holder = {**self._holder, "renewed_ms": int(time.time() * 1000)}
-        return self._store.write(view, {**record, "holder": holder}, stop)
+        return self._store.write(view, {**self._swept(record), "holder": holder}, stop)
 
-    def _take(self, view, stop, **changes):
+    def _swept(self, record):
+        readers = [reader for reader in record.get("readers", []) if reader not in self._evicted]
+        return {**record, "readers": readers} if readers else {**record, "readers": None, "read_token": None}
+
+    def _take(self, view, stop):
         """Replaces an open view, and reports whether that has started the lease."""
         if view.record["token"] == MAX_TOKEN:
             raise BadRecord("the tokens are used up")
         self._base = view
-        view = self._write(view, {**vacated(view), **changes, "token": view.record["token"] + 1}, stop)  # rule 4
+        view = self._write(view, {**vacated(view), "token": view.record["token"] + 1}, stop)  # rule 4
+        backoff = Backoff(self._store.poll, stop)
         while self._owns(view):
             if view.sent is not None and now() < self._end(view):
                 self._last = view
@@ -243,15 +274,18 @@ class Lease:
                 threading.Thread(target=self._keep, daemon=True).start()
                 threading.Thread(target=self._expire, daemon=True).start()
                 return True
+            backoff.wait()
             view = self._write(view, view.record, stop)  # the reply came too late to give any time
         return False
 
-    def _renew(self, **changes):
-        """Extends the lease and changes the record, or raises LeaseLost."""
+    def _renew(self):
+        """Extends the lease, or raises LeaseLost."""
         view = self._last
+        backoff = Backoff(self._store.poll, self._over)
         with contextlib.suppress(redis.RedisError, BadRecord, Stopped):
             while self.remaining() and self._owns(view):
-                view = self._write(view, {**view.record, **changes}, self._over)
+                backoff.wait()
+                view = self._write(view, view.record, self._over)
                 with self._mutex:
                     if view.sent is not None and self.remaining():  # a late reply does not revive the lease
                         self._last = max(self._last, view, key=self._end)
@@ -293,8 +327,10 @@ class Lease:
         view = self._last
         if not view:  # the write to take the key may still be on its way, so replace the version that it names
             view = self._store.write(self._base, vacated(self._base), never)
+        backoff = Backoff(self._store.poll, never)
         while self._owns(view):
-            view = self._store.write(view, None if self._delete else {**view.record, "holder": None}, never)
+            backoff.wait()
+            view = self._store.write(view, None if self._delete else {**self._swept(view.record), "holder": None}, never)
         if self._delete and view.revision and "holder" not in view.record:
             self._store.write(view, None, never)
         if view.record.get("evicted") == self._holder["id"]:
@@ -323,7 +359,7 @@ class Call:
                 give_back(self._ticket)
             if readers:
                 self._outlast(readers)
-                self._lease._renew(readers=None, read_token=None)
+                self._lease._renew()  # clears the list
             return self._lease._hand_over(on_lost)
         except BaseException:
             give_back(self._lease)
@@ -331,54 +367,68 @@ class Call:
 
     def _take_record(self):
         """Becomes the holder in the lock's record. Returns the readers that are still listed there."""
+        backoff = Backoff(self._store.poll, self._stop)
         while True:
+            backoff.wait()
             view = self._store.read(self._lock.name, self._stop)
             ahead = self._tickets_ahead() if self._lock.fair else []
             free = not ahead and is_open(view)
             readers = view.record.get("readers", [])
-            if not self._wait:  # a try evicts first, so that it keeps readers out only if it succeeds
-                if not free or self._evict(readers):
-                    raise Stopped
-                if self._lease._take(view, self._stop, readers=None, read_token=None):
-                    return []
-            elif free and self._lease._take(view, self._stop):
+            if not self._wait and (not free or self._sees_reader(readers)):
+                raise Stopped
+            if free and self._lease._take(view, self._stop):
                 return readers
-            elif self._lock.fair and not self._ticket_key:
+            if self._wait and self._lock.fair and not self._ticket_key:
                 self._take_ticket(ahead)
-            else:
+            elif self._wait:
                 self._store.watch(self._notices, [ahead[-1] if ahead else view], self._stop)
 
+    def _sees_reader(self, readers):
+        """Reports whether the first or the last reader is still there. A try should not keep new readers out in vain."""
+        return not all(is_open(self._store.read(self._lock.readers + r, self._stop)) for r in {*readers[:1], *readers[-1:]})
+
     def _outlast(self, readers):
-        """Waits until all the readers are evicted."""
-        while alive := self._evict(readers):
+        """Waits until all the readers are evicted. Only the holder of the record evicts, so that evictions do not conflict."""
+        backoff = Backoff(self._store.poll, self._stop)
+        while True:
+            backoff.wait()
+            keys = [self._evict(reader) for reader in readers if reader not in self._lease._evicted]
+            alive = [view for view in keys if not is_evicted(view)]
+            if not alive:
+                return
+            if not self._wait:
+                raise Stopped
             if not self._lease.remaining():
                 raise LeaseLost
-            readers = [view.key.removeprefix(self._lock.readers) for view in alive]
             self._store.watch(self._notices, alive, self._stop)
 
-    def _evict(self, readers):
-        """Evicts the readers whose keys are open, and returns the Views of the others."""
-        alive = []
-        for reader in readers:
-            view = self._store.read(self._lock.readers + reader, self._stop)
-            while is_open(view) and view.sent is None:  # only a write is proof, since a stale read can miss the key
-                view = self._store.write(view, vacated(view), self._stop)
-            if view.sent is None:
-                alive.append(view)
-            else:
-                self._store.write(view, None, self._stop)
-        return alive
+    def _evict(self, reader):
+        """Evicts a reader if its key is open. Returns the View of that key."""
+        view = self._store.read(self._lock.readers + reader, self._stop)
+        backoff = Backoff(self._store.poll, self._stop)
+        while is_open(view) and not is_evicted(view):
+            backoff.wait()
+            view = self._store.write(view, vacated(view), self._stop)
+        if is_evicted(view):
+            self._lease._evicted.add(reader)
+            self._store.write(view, None, self._stop)
+        return view
 
     def _tickets_ahead(self):
-        """Returns the tickets before the call's own, or all if it has none. It deletes those that have expired."""
+        """Returns the tickets before the call's own, or all if it has none.
+
+        It deletes those that have expired, unless another waiter is faster at the first. That one deletes the rest.
+        """
         if self._ticket_key and not self._ticket.remaining():
             raise LeaseLost
         ahead = []
+        won = None  # the race to delete the first expired ticket
         for view in self._store.scan(self._lock.queue, self._stop):
             if self._ticket_key and view.key >= self._ticket_key:
                 break
-            if is_open(view):
+            if is_open(view) and won is not False:
                 view = self._store.write(view, None, self._stop)
+                won = won or view.sent is not None
             if view.revision:
                 ahead.append(view)
         return ahead
@@ -402,6 +452,11 @@ def absent(key):
 
 def is_open(view):
     return now() >= view.opens
+
+
+def is_evicted(view):
+    """Reports whether a reader's key exists without a holder. To find no key is no proof, since a stale read can miss it."""
+    return view.revision != "" and "holder" not in view.record
 
 
 def vacated(view):
