@@ -74,8 +74,6 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64) error {
 // evict waits until the key of a reader is open, and makes sure that it has been written without a
 // holder, by this client or by another. Then it deletes the key in the background. It paces its
 // requests as t does.
-//
-// Even a stale read proves such a write, because a reader never takes its key a second time.
 func (s *session) evict(ctx context.Context, t *table, id string, c claim) error {
 	key := s.readerKey(id)
 	written := false

@@ -10,8 +10,9 @@ package lock
 // the list: it waits until that reader's key is open, and writes it. By the rules of the core, the
 // reader's lease has ended then. The writer holds the lock once it has cleared the list.
 //
-// An id leaves the list only after such a write. A read that finds no key would not do, because a
-// stale read can miss a key that exists. evict.go has that work.
+// An id leaves the list only after such a write, by any client. A read that finds the key without a
+// holder proves that write, because nobody writes it so before the reader has acquired it. A read that
+// finds no key proves nothing, because a stale read can miss a key that exists. evict.go has that work.
 
 import (
 	"context"
