@@ -317,12 +317,8 @@ func (a *acquirer) warmUp() (err error) {
 func (a *acquirer) measure(r row, t *tally) (err error) {
 	// Prepare the locks first, so that the faults do not slow the preparation down.
 	var turns []turn
-	counted := 1 // the number of turns that are counted instead of timed
-	if t.cost != nil {
-		counted = roundTripTurns
-	}
 	if !r.contended() {
-		if turns, err = a.prepare(r, counted); err != nil {
+		if turns, err = a.prepare(r); err != nil {
 			return err
 		}
 	}
@@ -349,9 +345,9 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	switch {
 	case r.contended():
 	case t.cost != nil:
-		a.countRoundTrips(turns[:counted], t.cost)
+		a.countRoundTrips(turns[:countedTurns], t.cost)
 	default:
-		a.countRequests(turns[0], t)
+		a.countRequests(turns[:countedTurns], t)
 	}
 
 	// Start the recurring partitions last, because they would have distorted a.currentCycle and the
@@ -370,7 +366,7 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	case Burst:
 		sp = a.bursts(r.clients, w, t)
 	default:
-		sp, err = a.paced(r, turns[counted:], w, t)
+		sp, err = a.paced(r, turns[countedTurns:], w, t)
 	}
 	if t.cost != nil {
 		a.countPerGrant(sp, t.cost)
@@ -385,16 +381,16 @@ type turn struct {
 	lock   string
 }
 
-// prepare returns the turns of an uncontended row: one for each sample, and the given number more
+// prepare returns the turns of an uncontended row: one for each sample, and countedTurns more
 // for counting requests. Each turn has a new lock, so that the turns cannot affect each other. For
 // example, a client that remembered a lock from an earlier turn might acquire that lock faster.
 //
 // Preparing a turn may take an acquire and release, which can be slow. So the method stops after
 // half of a.duration, and returns the turns that it has by then. It always prepares enough for one
 // sample. If the user has set a rate, it prepares all turns, however long that takes.
-func (a *acquirer) prepare(r row, counted int) (turns []turn, err error) {
+func (a *acquirer) prepare(r row) (turns []turn, err error) {
 	failures := 0
-	for end := a.Now() + a.duration/2; len(turns) < counted+a.samples && (len(turns) <= counted || a.Now() < end || r.rate > 0); {
+	for end := a.Now() + a.duration/2; len(turns) < countedTurns+a.samples && (len(turns) <= countedTurns || a.Now() < end || r.rate > 0); {
 		next := turn{len(turns) % 2, a.NewLock()}
 		// Use the lock once, so that it has a previous holder: the other client for Uncontended,
 		// and the same client for Reacquire. FirstUse needs an unused lock.
@@ -414,16 +410,19 @@ func (a *acquirer) prepare(r row, counted int) (turns []turn, err error) {
 	return turns, nil
 }
 
-// countRequests acquires and releases the lock of turn x, and counts the requests that the client
-// sent up to the grant. It adds the count to t as a metric, unless the count is 0. No other acquire
-// may be in progress, because its requests would be counted too.
-func (a *acquirer) countRequests(x turn, t *tally) {
-	from := a.Now()
-	times, _ := a.cycle(x.client, x.lock, a.limit)
-	requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
-	if len(requests) > 0 {
-		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests",
-			Value: float64(len(requests)), Better: result.LowerIsBetter})
+// countRequests acquires and releases the lock of each turn, and counts the requests that the client
+// sent up to the grant. It adds the median to t as a metric, unless that is 0. No other acquire may be
+// in progress, because its requests would be counted too.
+func (a *acquirer) countRequests(turns []turn, t *tally) {
+	var counts []float64
+	for _, x := range turns {
+		from := a.Now()
+		times, _ := a.cycle(x.client, x.lock, a.limit)
+		requests := slices.DeleteFunc(a.Requests(x.client, from), func(r wire.Request) bool { return r.Sent > times.Granted })
+		counts = append(counts, float64(len(requests)))
+	}
+	if n := result.Median(counts); n > 0 {
+		t.metrics = append(t.metrics, result.Metric{Name: result.RequestsName, Unit: "requests", Value: n, Better: result.LowerIsBetter})
 	}
 }
 

@@ -20,7 +20,7 @@ func TestAcquireLatencyIsPaidForEachRequest(t *testing.T) {
 		Faults: []fault.Plan{{}, {{Effect: fault.Latency, Amount: int64(50 * ms)}}}, Samples: 100,
 	}))
 	// A hand-off is half of the release's round trip, half of the watch's, and the waiter's write.
-	for i, roundTrips := range []time.Duration{2, 1, 2, 2} {
+	for i, roundTrips := range []time.Duration{2, 1, 1, 2} {
 		fast, slow := r.Cells[2*i], r.Cells[2*i+1]
 		if got := slow.Value(result.RequestsName); i < 3 && got != float64(roundTrips) {
 			t.Errorf("%s: %v requests, want %d", slow.Name, got, roundTrips)

@@ -21,9 +21,10 @@ type cost struct {
 	unknown bool
 }
 
-// roundTripTurns is the number of acquires whose round trips are counted in each round. The median
-// of several is not misled by a renewal that happens to be sent during one of them.
-const roundTripTurns = 5
+// countedTurns is the number of acquires whose requests are counted in each round. The median of
+// several is not misled by a renewal that happens to be sent during one of them, or by a client whose
+// first acquire differs from the rest.
+const countedTurns = 5
 
 // A span is a time in which requests are counted, with the number of grants in it. It includes the
 // time from, and not the time to.
