@@ -72,8 +72,8 @@ func fairPromises(s subject.Settings) history.Promises {
 
 // withOrder adds to p what the queue gives and costs.
 func withOrder(p history.Promises, s subject.Settings) history.Promises {
-	// At worst a reader creates its key (1), scans and deletes expired tickets (3), scans again (1), drops
-	// readers (2), loses its write and reads why (2), reads the holders (1), and stores its ticket (1).
+	// At worst a reader creates its key (1), scans and deletes expired tickets (4), scans again (1), loses
+	// its write and reads why (2), looks for a holder among the readers (2), and stores its ticket (1).
 	p.WaitRoundTrips = 11
 	// A try that loses a race takes a ticket too, and so loses at most once to each other client. Without
 	// the queue, a distant try can lose until it gives up with ErrContended.
