@@ -144,7 +144,10 @@ func TestObservePausesIfWatchNeverBlocks(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), ttl)
 			defer cancel()
-			for range open(t, store, "o").Observe(ctx) {
+			for _, err := range open(t, store, "o").Observe(ctx) {
+				if err != nil {
+					t.Error(err)
+				}
 			}
 			if *store.waits > 100 {
 				t.Errorf("with a leader: %t; %d watches in a ttl", led, *store.waits)

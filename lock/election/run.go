@@ -69,8 +69,8 @@ func (e *Election) reportLeaders(ctx context.Context, report func(identity strin
 			again = false
 			for leader, err := range e.Observe(ctx) {
 				switch {
-				case errors.Is(err, ErrReset):
-					again = true
+				case errors.Is(err, ErrReset): // stale reads can make that happen again and again
+					again = e.rt.Sleep(ctx, e.pollInterval()) == nil
 				case errors.Is(err, lock.ErrRefused):
 					refused = err
 				case err == nil && (!known || leader.Identity != reported):

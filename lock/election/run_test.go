@@ -3,6 +3,8 @@ package election_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -381,4 +383,38 @@ func TestRunEndsWhenRuntimeStops(t *testing.T) {
 			}
 		})
 	}
+}
+
+// splitStore answers reads at random from two replicas, of which one is behind.
+type splitStore struct {
+	lock.Store
+	reads *atomic.Int64
+}
+
+func (s splitStore) Get(context.Context, string) (lock.Record, error) {
+	if s.reads.Add(1) > 1000 {
+		return lock.Record{}, lock.ErrRefused // or the fake clock would stand still
+	}
+	token := 1 + rand.N(2)
+	value := fmt.Appendf(nil, `{"v":3,"token":%d,"holder":{"id":"a","ttl_ms":3600000}}`, token)
+	return lock.Record{Value: value, Revision: lock.Revision(fmt.Sprint(token))}, nil
+}
+
+func (s splitStore) Wait(ctx context.Context, key string, _ lock.Revision) (lock.Record, error) {
+	return s.Get(ctx, key)
+}
+
+func (splitStore) Capabilities() lock.Capabilities { return lock.Capabilities{Watch: true} }
+
+func TestRunPausesBeforeItObservesAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := splitStore{memory.New(), new(atomic.Int64)}
+		callbacks := leads(newEventLog(), "b", 0)
+		callbacks.OnNewLeader = func(string) {}
+		r := start(open(t, store, "b"), callbacks)
+		time.Sleep(ttl)
+		if err := r.stop(); store.reads.Load() > 300 {
+			t.Errorf("%d requests in a ttl; %v", store.reads.Load(), err)
+		}
+	})
 }
