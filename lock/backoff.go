@@ -2,8 +2,8 @@ package lock
 
 // This file has the one rule for a client that makes no progress: it waits longer each time. A poll that
 // finds the key still taken, a write that loses a race, and an answer that proves stale are all alike.
-// So whatever the store answers, and however many clients want a lock, each soon sends about one request
-// in every Config.PollEvery. Requests that get no answer at all are the business of repeat.go.
+// So whatever the store answers, and however many clients want a lock, each loop soon sends only a few
+// requests in every Config.PollEvery. Requests that get no answer at all are the business of repeat.go.
 
 import (
 	"context"
@@ -13,14 +13,12 @@ import (
 
 // A backoff paces one loop of requests. A client that has made progress begins with a new one.
 type backoff struct {
-	s       *session
-	window  time.Duration // the last pause was between half of this and all of it
-	retried bool
-	waited  bool // it has paused or watched since the last conflict
-	// busy is set while the key keeps changing hands. It is then not watched, or a crowd would wake at
+	s        *session
+	window   time.Duration // the last pause was between half of this and all of it
+	failures int           // lost races and other tries that have led nowhere
+	// owed is set if the next wait must be a pause, even with a watch. Otherwise a crowd would wake at
 	// every release, and all of it would write.
-	busy      bool
-	pausedFor *holder // of the key before the pause that has just ended, or nil
+	owed bool
 }
 
 // newBackoff returns the backoff of a client that has to let a number of others go first. Each of them
@@ -33,25 +31,25 @@ func (s *session) newBackoff(ahead int) *backoff {
 }
 
 // shortest returns the window of a first pause: the time in which another client can read and write.
+// On a store that answers at once, it is about 4 ms for the default TTL.
 func (b *backoff) shortest() time.Duration {
-	const quickest = 256 // times as often as PollEvery, for a store that answers at once
 	roundTrip, _ := b.s.c.link.lastAnswer()
-	return max(2*roundTrip, b.s.cfg.PollEvery/quickest, time.Microsecond)
+	return max(2*roundTrip, b.s.cfg.instant()/25, time.Microsecond)
 }
 
 // pause sleeps longer than the last time, but at most for PollEvery. It ends in time for a last try before
 // the call's deadline. It reports whether it has ended at the time until instead.
 //
-// A crowd must thin out quickly, so the pauses double while the key is busy. Otherwise they grow by a
+// A crowd must thin out quickly, so the pauses of a client that keeps losing double. Others grow by a
 // third. With more, a waiter in a queue would oversleep by more than those behind it can make up for.
 func (b *backoff) pause(ctx context.Context, until time.Duration) (reached bool, err error) {
 	s := b.s
-	b.waited = true
 	growth := b.window / 3
-	if b.busy {
+	if b.failures > 1 {
 		growth = b.window
 	}
 	b.window = min(max(b.window+growth, b.shortest()), s.cfg.PollEvery)
+	b.owed = false
 	now := s.rt.Now()
 	end := now + jitter(s.rt, b.window)
 	if lastChance := s.deadline - s.cfg.instant() - b.shortest(); now < lastChance {
@@ -66,11 +64,10 @@ func (b *backoff) pause(ctx context.Context, until time.Duration) (reached bool,
 // retry is called before something is done again that has failed. It pauses, except for the first time:
 // one failure may only mean that a guess was wrong, or that a write has met its own copy.
 func (b *backoff) retry(ctx context.Context) error {
-	if !b.retried {
-		b.retried = true
+	b.failures++
+	if b.failures == 1 {
 		return nil
 	}
-	b.busy = true
 	until := never
 	if b.s.rt.Now() < b.s.deadline {
 		until = b.s.deadline
@@ -81,16 +78,14 @@ func (b *backoff) retry(ctx context.Context) error {
 
 // awaitRetry implements pacer.
 func (b *backoff) awaitRetry(ctx context.Context, v *view) (*view, error) {
-	first, waited := !b.retried, b.waited
-	b.waited = false
 	switch {
-	case first:
+	case b.failures == 0:
 		return v, b.retry(ctx)
-	case v != nil && !b.s.isOpen(v) && waited: // the wait for this holder will be the pause
-		b.busy = true
+	case v != nil && !b.s.isOpen(v) && !b.owed:
+		// The caller should see who has won before the pause, since it may not wait at all.
+		b.failures++
+		b.owed = true
 		return v, nil
-	case v != nil:
-		b.pausedFor = v.Holder
 	}
 	return nil, b.retry(ctx) // v is old after the pause
 }
@@ -98,20 +93,14 @@ func (b *backoff) awaitRetry(ctx context.Context, v *view) (*view, error) {
 // awaitChange implements pacer. It returns at the call's deadline too.
 func (b *backoff) awaitChange(ctx context.Context, key string, v *view) (*view, error) {
 	s := b.s
-	if b.pausedFor != nil {
-		b.busy = !v.names(b.pausedFor.ID)
-		b.pausedFor = nil
-	}
 	until := min(v.openAt, s.deadline)
-	if s.c.watcher != nil && !b.busy {
+	if s.c.watcher != nil && !b.owed {
 		began := s.rt.Now()
 		if next, err := s.watch(ctx, key, v, until); !errors.Is(err, errWatchFailed) {
-			b.waited = true
-			b.busy = s.rt.Now()-began < max(b.window, b.shortest())
+			b.owed = s.rt.Now()-began < b.shortest() // a watch that does not block is no pause
 			return next, err
 		}
 	}
-	b.pausedFor = v.Holder
 	if reached, err := b.pause(ctx, until); !reached {
 		return nil, err
 	}

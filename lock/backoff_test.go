@@ -126,17 +126,37 @@ func TestBackoffBoundsRequestsOfHolder(t *testing.T) {
 	})
 }
 
-// A waiter that has lost races stops watching. It must go back to it once the lock stays with one holder.
-func TestWaiterWatchesAgainWhenLockIsCalm(t *testing.T) {
+// A waiter that has lost races pauses. If it did not watch again afterwards, each new call would be
+// quicker to see a release, and it would starve.
+func TestWaiterWatchesAgainAfterLostRaces(t *testing.T) {
 	run(t, "", func(t *testing.T) {
 		s := &lyingStore{Store: memory.New(), lie: conflicts(func(string) bool { return fakeNow() < ttl })}
 		waiter := startAcquire(t.Context(), newClient(t, s, config("waiter")), "k")
 		time.Sleep(ttl - 1)
-		l := mustAcquire(t, newClient(t, s.Store, config("holder")), "k")
-		time.Sleep(ttl + time.Second)
-		mustRelease(t, l)
+		for _, holder := range permits(20) {
+			put(t, s.Store, "k", heldBy(holder, 1))
+			time.Sleep(200 * ms)
+		}
+		put(t, s.Store, "k", freeRecord)
 		released := fakeNow()
 		wantNear(t, "granted at", waiter.wait(t), released, 0)
+	})
+}
+
+// A user with a watch may set PollEvery very high.
+func TestLongPollEveryDoesNotDelayRenewal(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		s := newStore(memory.New())
+		l := mustAcquire(t, newClient(t, s, lock.Config{TTL: ttl, PollEvery: time.Hour}), "k")
+		s.takeCalls()
+		s.set(func(c call) effect {
+			if c.op == "cas" && c.count < 6 {
+				return retried
+			}
+			return pass
+		})
+		time.Sleep(2 * ttl)
+		wantKept(t, l)
 	})
 }
 
