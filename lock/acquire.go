@@ -13,8 +13,8 @@ import (
 // while the store is unavailable. Waiters are served in no order, unless Config.Fair is set.
 //
 // The error matches ErrWaitLimit (see WithWaitLimit), ErrClosed or ErrRefused, or is the
-// cause of ctx. If the store was failing at the time, it also matches ErrUnreachable and
-// wraps the store's last error. A *HeldError or a Definite error proves that the lock was
+// cause of ctx; see ErrLost for an exception. If the store was failing at the time, it also
+// matches ErrUnreachable and wraps the store's last error. A *HeldError or a Definite error proves that the lock was
 // not acquired. After any other, the client undoes its writes in the background. For that reason
 // the refusal of a write that had to be repeated does not match ErrRefused.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
@@ -50,7 +50,8 @@ func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lea
 // the TTL, at most 15 s. It gives up with ErrContended if its writes keep losing to others for twice as long.
 //
 // The client remembers since when it has seen each heartbeat, for at least 65,536 keys, so
-// calling TryAcquire repeatedly on the same Client takes over from a dead holder.
+// calling TryAcquire repeatedly on the same Client takes over from a dead holder. That takes a TTL,
+// or two if the lock lists more than eight readers.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lease, error) {
 	return c.Acquire(ctx, name, append(slices.Clip(opts), try)...)
 }
@@ -64,8 +65,9 @@ type call struct {
 
 	// These belong to the current attempt.
 	id      string
-	pending []*hold // the keys that it has tried to take, and must give back unless it succeeds
-	evicted *idSet  // the readers that it has evicted
+	pending []*hold  // the keys that it has tried to take, and must give back unless it succeeds
+	readers []string // that the lock's record has listed when it last saw that
+	evicted *idSet   // the readers that it has evicted
 	// mayBeListed is set once the list of readers may have its id: by its own write, or by that of
 	// a reader that has seen its ticket.
 	mayBeListed bool
@@ -117,7 +119,7 @@ func (a *call) acquire() (*Lease, error) {
 		if !errors.Is(err, ErrUnreachable) {
 			a.cleanups.wait(ctx, a.rt, never)
 		}
-		if errors.Is(err, errRestart) {
+		if errors.Is(err, errRestart) || errors.Is(err, errWriteRefused) && a.makeRoom(ctx, a.readers) {
 			err = restarts.retry(ctx)
 		}
 		if err != nil {
@@ -141,6 +143,7 @@ func (a *call) limit(ctx context.Context) (_ context.Context, stop func()) {
 // attempt tries for the lock under a new id. Unless it succeeds, it gives back what it has taken.
 func (a *call) attempt(ctx context.Context) (*Lease, error) {
 	a.id = fmt.Sprintf("%016x%016x", a.rt.Uint64(), a.rt.Uint64())
+	a.readers = nil
 	a.evicted = new(idSet)
 	a.mayBeListed = false
 	defer func() {
@@ -169,6 +172,7 @@ func (a *call) attempt(ctx context.Context) (*Lease, error) {
 // check is the claim.check of the lock's own key. Like the other checks below, it does not wait, but
 // returns an error if the call must not go on.
 func (a *call) check(ctx context.Context, v *view) error {
+	a.readers = v.Readers
 	if a.isOpen(v) {
 		return a.checkLeases()
 	}
@@ -195,7 +199,7 @@ func (a *call) checkWait(held *HeldError) error {
 
 // failure turns the error of the last attempt into that of Acquire.
 func (a *call) failure(ctx context.Context, err error) error {
-	reason, atLimit := a.reason(ctx, err)
+	atLimit, reason := a.reason(ctx, err)
 	atLimit = atLimit && !a.o.try // a try has no limit to speak of
 	keysFreed := a.unfreed.Load() == 0
 	if found, ok := errors.AsType[*HeldError](reason); ok {
@@ -216,22 +220,22 @@ func (a *call) failure(ctx context.Context, err error) error {
 	return fmt.Errorf("acquire lock %q: %w", a.name, reason)
 }
 
-// reason returns why the call has failed, given the error of its last attempt, and whether it has used
-// up the time that its options allow.
-func (a *call) reason(ctx context.Context, err error) (reason error, atLimit bool) {
+// reason reports whether the call has used up the time that its options allow, and returns why it has
+// failed, given the error of its last attempt.
+func (a *call) reason(ctx context.Context, err error) (atLimit bool, _ error) {
 	timeIsUp := errors.Is(context.Cause(ctx), errOutOfTime)
 	storeAnswers := a.repeater.failure.Load() == nil
 	switch {
 	case errors.Is(err, ErrRefused):
-		return err, false
+		return false, err
 	case errors.Is(err, ErrHeld):
-		return err, true
+		return true, err
 	case timeIsUp && storeAnswers && a.obstacle != nil:
-		return a.obstacle, true
+		return true, a.obstacle
 	case timeIsUp && storeAnswers:
-		return ErrContended, true
+		return true, ErrContended
 	case ctx.Err() != nil:
-		return a.repeater.explain(interrupted(ctx)), timeIsUp
+		return timeIsUp, a.repeater.explain(interrupted(ctx))
 	}
-	return err, errors.Is(err, errGaveUp)
+	return errors.Is(err, errGaveUp), err
 }

@@ -44,6 +44,7 @@ var crowds = []crowd{
 	{name: "semaphore", call: oneOfFour, locks: 4},
 	{name: "election", call: leadOnce},
 	{name: "impatient", call: impatientAmongReaders},
+	{name: "straggler", call: behindStraggler},
 	{name: "crash", call: halfDiesWaiting},
 }
 
@@ -89,6 +90,24 @@ func impatientAmongReaders(m *member, i int) error {
 	}
 	m.sleep(5*time.Second + 10*time.Second*time.Duration(i)/time.Duration(m.clients))
 	return allowing(lock.ErrWaitLimit, m.do(lock.Exclusive, job, lock.WithWaitLimit(time.Duration(i/2%4)*100*ms)))
+}
+
+// behindStraggler lets half of the clients read together and leave, except for one in the middle of the
+// list. Then the others ask at once to write, and every other one has a wait limit.
+func behindStraggler(m *member, i int) error {
+	switch arrival := 4 * time.Second * time.Duration(i) / time.Duration(m.clients); {
+	case i == m.clients/4:
+		m.sleep(arrival)
+		return m.do(lock.Shared, 8*time.Second)
+	case i < m.clients/2:
+		m.sleep(arrival)
+		return m.do(lock.Shared, 4*time.Second-arrival)
+	}
+	m.sleep(7 * time.Second)
+	if i%2 == 0 {
+		return m.do(lock.Exclusive, job, lock.WithWaitLimit(time.Minute))
+	}
+	return m.do(lock.Exclusive, job)
 }
 
 // halfDiesWaiting lets the clients queue up behind a holder. Every other one crashes before its release.

@@ -185,7 +185,7 @@ func TestDoReturnsErrorOfFunctionUnwrapped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestClient(t, memory.New(), "a")
 		err := a.Do(t.Context(), "k", func(context.Context, *lock.Lease) error { return errBroken })
-		if err != errBroken { //nolint:errorlint // that is the point
+		if err != errBroken {
 			t.Errorf("got the %T %v", err, err)
 		}
 	})

@@ -48,7 +48,8 @@
 // Waiters are served in no order, so a near or busy client can take every grant. Config.Fair
 // changes that, at a price.
 //
-// Each waiter sends about one request in every Config.PollEvery, so a crowd needs a store with that capacity.
+// Each waiter sends up to a few requests in every Config.PollEvery, and a writer that many for each
+// reader that it waits for. So a crowd needs a store with that capacity.
 //
 // A client takes over from a dead holder once it has observed no heartbeat for a TTL.
 // Clients that never live that long, such as cron jobs, need Config.MaxClockSkew.

@@ -12,6 +12,7 @@ import (
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,17 +23,18 @@ const shortList = 16
 // those that are done, so that other callers need not look for them.
 func (a *call) outlastReaders(ctx context.Context, h *hold, v *view) error {
 	evicted := a.evicted
-	beat := a.startHeartbeat(h, func(ctx context.Context) error { return h.renew(ctx, evicted.dropFrom) })
-	// A writer that gives up soon should not pay for a long list, so it first waits for two readers alone.
+	renew := func(ctx context.Context) error { return h.renew(ctx, evicted.dropFrom) }
+	beat := a.startHeartbeat(h, renew)
+	// A writer that gives up soon should not pay for a long list, so it first waits for a sample alone.
 	if headStart := min(time.Duration(len(v.Readers)/shortList)*a.cfg.instant(), a.cfg.PollEvery); headStart > 0 {
 		briefly, stop := withTimeout(ctx, a.rt, headStart, errHeadStartOver)
-		err := a.evictAll(briefly, outermost(v.Readers), v.ReadToken)
+		err := a.evictAll(briefly, sample(v.Readers), v.ReadToken, renew)
 		stop()
 		if err != nil && !errors.Is(err, errHeadStartOver) {
 			return err
 		}
 	}
-	if err := a.evictAll(ctx, evicted.remaining(v.Readers), v.ReadToken); err != nil {
+	if err := a.evictAll(ctx, evicted.remaining(v.Readers), v.ReadToken, renew); err != nil {
 		return err
 	}
 	return beat.finish(ctx, a.rt)
@@ -41,8 +43,9 @@ func (a *call) outlastReaders(ctx context.Context, h *hold, v *view) error {
 var errHeadStartOver = errors.New("the first readers have not left yet")
 
 // evictAll evicts the readers ids, whose token is given. It waits for all of them at once, so that any
-// number of dead readers costs one ttl.
-func (a *call) evictAll(ctx context.Context, ids []string, token uint64) error {
+// number of dead readers costs one ttl. If many have left and others have not, it calls renew as soon
+// as the former are evicted.
+func (a *call) evictAll(ctx context.Context, ids []string, token uint64, renew func(context.Context) error) error {
 	keys, err := a.readerKeys(ctx, ids)
 	if err != nil {
 		return err
@@ -51,24 +54,38 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64) error {
 	if len(live) > 0 {
 		a.noteObstacle(a.heldBy(live[0], token))
 	}
+	var leaving atomic.Int64
+	leaving.Store(int64(len(ids) - len(live)))
+	shorten := len(live) > 0 && leaving.Load() >= shortList
 	t := a.behind(len(live) - 1)
 	return parallel(a.rt, len(ids), func(i int) error {
-		tried := false
-		err := a.evict(ctx, t, ids[i], claim{guess: keys[i], check: func(v *view) error {
-			switch {
-			case !a.isOpen(v):
-				return a.checkWait(a.heldBy(v, token))
-			case tried && len(live) > 0: // retries must leave the time to give the record back
-				return a.checkWait(a.obstacle)
-			}
-			tried = true
-			return nil
-		}})
-		if err == nil {
-			a.evicted.add(ids[i])
+		check := a.evictionCheck(token, len(live) > 0)
+		if err := a.evict(ctx, t, ids[i], claim{guess: keys[i], check: check}); err != nil {
+			return err
 		}
-		return err
+		a.evicted.add(ids[i])
+		if shorten && leaving.Add(-1) == 0 && a.rt.Now() < a.deadline {
+			_ = renew(ctx) // a lost lease shows in the next check
+		}
+		return nil
 	})
+}
+
+// evictionCheck returns the claim.check for one reader's key. At the wait limit the call no longer
+// waits for the reader. If another reader is known to hold the lock, it then does not repeat a write
+// either, because it needs the time to give the record back.
+func (a *call) evictionCheck(token uint64, held bool) func(*view) error {
+	written := false
+	return func(v *view) error {
+		switch {
+		case !a.isOpen(v):
+			return a.checkWait(a.heldBy(v, token))
+		case written && held:
+			return a.checkWait(a.obstacle)
+		}
+		written = true
+		return nil
+	}
 }
 
 // evict waits until the key of a reader is open, and makes sure that it has been written without a
@@ -76,7 +93,7 @@ func (a *call) evictAll(ctx context.Context, ids []string, token uint64) error {
 // requests as t does.
 func (s *session) evict(ctx context.Context, t *table, id string, c claim) error {
 	key := s.readerKey(id)
-	written := false
+	written := false // or at least sent
 	v, err := t.update(ctx, key, c.guess, func(v *view) (*record, error) {
 		if v.revision != "" && v.Holder == nil {
 			return nil, errUnchanged
@@ -89,7 +106,9 @@ func (s *session) evict(ctx context.Context, t *table, id string, c claim) error
 		return err
 	}
 	s.c.cleanUp(ctx, s.cfg.answerLimit(), func(ctx context.Context) error {
-		if v == nil { // the write may still create the key, unless another gets there first
+		if err != nil {
+			// The write that has failed may still create the key, after any delete. It cannot while the
+			// key exists, and it is unlikely to take longer than two more writes.
 			v, _ = s.update(ctx, key, &view{}, createIfAbsent)
 		}
 		if v != nil && v.Holder == nil {
@@ -134,27 +153,38 @@ func needsTidying(from, to int) bool {
 }
 
 // tidyLater drops those of the readers ids that have left from the list, which would otherwise grow until
-// a writer comes. It does so only if they are at least half, or the list would soon need it again. After
-// an error, they stay on the list.
+// a writer comes. It does so only if they are at least half, or the list would soon need it again.
 func (s *session) tidyLater(ctx context.Context, ids []string) {
 	s.c.cleanUp(ctx, s.cfg.pace(), func(ctx context.Context) error {
-		evicting, stop := withTimeout(ctx, s.rt, s.cfg.answerLimit(), errOutOfTime)
-		defer stop()
-		keys, _ := s.readerKeys(evicting, ids)
-		if 2*len(s.notOpen(keys)) > len(ids) {
-			return nil
+		if keys, _ := s.readerKeys(ctx, ids); 2*len(s.notOpen(keys)) <= len(ids) {
+			s.tidy(ctx, ids, keys)
 		}
-		evicted, _ := s.evictOpen(evicting, ids, keys)
-		_, _ = s.update(ctx, s.name, nil, func(v *view) (*record, error) {
-			r := v.clone()
-			evicted.dropFrom(r)
-			if v.Holder != nil || len(r.Readers) == len(v.Readers) {
-				return nil, errUnchanged
-			}
-			return r, nil
-		})
 		return nil
 	})
+}
+
+// makeRoom tidies a list of readers that the store has refused to take any longer, as it may before the
+// list's turn has come. It reports whether the list has become shorter.
+func (s *session) makeRoom(ctx context.Context, ids []string) bool {
+	return len(ids) > 0 && s.tidy(ctx, ids, make([]*view, len(ids)))
+}
+
+// tidy evicts those of the readers ids that have left, as evictOpen does, and takes them off the list
+// unless a writer has the record. It reports whether any of ids is off the list afterwards. Readers
+// that it fails to evict in time stay listed.
+func (s *session) tidy(ctx context.Context, ids []string, keys []*view) (shorter bool) {
+	evicting, stop := withTimeout(ctx, s.rt, s.cfg.answerLimit(), errOutOfTime)
+	evicted, _ := s.evictOpen(evicting, ids, keys)
+	stop()
+	v, err := s.update(ctx, s.name, nil, func(v *view) (*record, error) {
+		r := v.withoutHolder()
+		evicted.dropFrom(r)
+		if !s.isOpen(v) || len(r.Readers) == len(v.Readers) {
+			return nil, errUnchanged
+		}
+		return r, nil
+	})
+	return err == nil && len(without(ids, v.Readers)) > 0
 }
 
 // evictExpired lets a waiter evict the readers whose keys it has seen expire. The writers that get the
@@ -187,10 +217,11 @@ func (s *session) notOpen(keys []*view) []*view {
 	return slices.DeleteFunc(withHolders(keys), s.isOpen)
 }
 
-// outermost returns the readers of a list that are the likeliest to be there still: the one that came
-// last, and the first, which has outstayed all that were dropped.
-func outermost(ids []string) []string {
-	if len(ids) <= 2 {
+// sample returns the readers of a list that are worth a glance: all of a few. Of more, it returns the
+// likeliest to be there still, which are the last to come, and the first, who has outstayed those that
+// were dropped.
+func sample(ids []string) []string {
+	if len(ids) <= shortList/2 {
 		return ids
 	}
 	return []string{ids[len(ids)-1], ids[0]}

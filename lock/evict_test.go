@@ -165,3 +165,61 @@ func TestReaderThatAnotherListsGetsItsFirstToken(t *testing.T) {
 		})
 	}
 }
+
+// With 40 readers that stay, the list is not tidied at 64, and the store refuses it before 128.
+func TestListThatStoreRefusesIsTidied(t *testing.T) {
+	for _, mode := range modes {
+		run(t, string(mode), func(t *testing.T) {
+			s := smallStore{memory.New()}
+			c := newClient(t, s, config("a"))
+			var staying []*lock.Lease
+			for range 40 {
+				staying = append(staying, mustAcquire(t, c, "k", shared()))
+			}
+			for len(stored(s.Store, "k")) < 4<<10-35 { // until no further id fits
+				once(t, c, shared())
+			}
+			if mode == lock.Exclusive {
+				for _, l := range staying {
+					mustRelease(t, l)
+				}
+			}
+			once(t, c, lock.WithMode(mode))
+		})
+	}
+}
+
+// A try cannot wait for readers, but its client remembers since when it has seen them.
+func TestTriesTakeOverFromDeadReaders(t *testing.T) {
+	for readers, want := range map[int]time.Duration{3: takeoverAfter, 8: takeoverAfter, 100: 2 * takeoverAfter} {
+		run(t, fmt.Sprint(readers), func(t *testing.T) {
+			a := newTestClient(t, memory.New(), "a")
+			putReaders(t, a.store.Store, permits(readers)...)
+			for a.TryDo(t.Context(), "k", hold(0)) != nil && fakeNow() < 3*ttl {
+				time.Sleep(100 * ms)
+			}
+			wantNear(t, "granted after", fakeNow(), want, 200*ms)
+		})
+	}
+}
+
+// A writer has the record and waits for a reader, so the list is not this waiter's business.
+func TestWaiterReadsKeysOfReadersOnceInTTL(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		p, mem := newTestClients(t, "reader writer")
+		mustAcquire(t, p[0].Client, "k", shared())
+		startAcquire(t.Context(), p[1].Client, "k")
+		time.Sleep(time.Second)
+		waiter, reads := newClientWith(t, mem, allCaps["neither"], "waiter"), 0
+		waiter.store.set(func(c call) effect {
+			if lock.IsAuxiliary(c.key) {
+				reads++
+			}
+			return pass
+		})
+		_, err := waiter.Acquire(t.Context(), "k", lock.WithWaitLimit(3*ttl))
+		if wantHeldBy(t, err, "reader"); reads > 3 {
+			t.Errorf("%d reads in three ttls", reads)
+		}
+	})
+}

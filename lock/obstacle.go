@@ -12,7 +12,7 @@ import (
 func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
 	switch {
 	case len(v.Readers) > 0:
-		if err := a.noteReader(ctx, v, ticket); err != nil {
+		if err := a.lookAtReaders(ctx, v, ticket); err != nil {
 			return err
 		}
 	case v.Holder != nil:
@@ -23,43 +23,52 @@ func (a *call) blockedBy(ctx context.Context, v, ticket *view) error {
 	return a.checkWait(a.obstacle)
 }
 
-// noteReader is blockedBy for a record that lists readers. Only their keys tell whether they have left,
-// and a crowd of waiters must not keep reading those. So a call reads a few once in a ttl, to notice dead
-// readers. Only if it has to report who is in the way does it search the list, each time that is new.
-func (a *call) noteReader(ctx context.Context, v, ticket *view) error {
-	reported := a.deadline != never || a.cfg.Hooks.Waiting != nil && a.obstacle == nil
-	if news := reported && a.readToken != v.ReadToken; !news && a.rt.Now() < a.readAgainAt {
+// lookAtReaders is blockedBy for a record that lists readers. Only their keys tell whether they have
+// left, and a crowd of waiters must not keep reading those. So a call that has to report a holder
+// searches each new list once. Any other reads a sample once in a ttl, to notice readers that have died.
+func (a *call) lookAtReaders(ctx context.Context, v, ticket *view) error {
+	reports := a.o.waitLimit != never || a.cfg.Hooks.Waiting != nil && a.obstacle == nil
+	due := a.rt.Now() >= a.readAgainAt
+	var search []string
+	switch {
+	case reports && (due || a.readToken != v.ReadToken):
+		search = v.Readers
+	case due:
+		search = sample(v.Readers)
+	default:
 		return nil
-	}
-	search := v.Readers
-	if !reported {
-		search = outermost(search)
 	}
 	readers, err := a.findReaders(ctx, search)
 	if err != nil {
 		return err
 	}
+	a.noteObstacle(a.heldByReaders(v, readers, ticket))
+	a.readToken = v.ReadToken
+	a.readAgainAt = a.rt.Now() + a.obstacle.FreeIn
+	return a.evictExpired(ctx, readers)
+}
+
+// heldByReaders describes the lock in v, given the keys of readers that hold it. If there are none, it
+// is reserved for the writer that is evicting them, or else for the owner of the ticket.
+func (a *call) heldByReaders(v *view, readers []*view, ticket *view) *HeldError {
 	next := ticket
 	if v.Holder != nil {
-		next = v // a writer that is evicting the readers
+		next = v
 	}
-	held := a.reservedFor(next)
-	if len(readers) > 0 {
-		held = a.heldBy(readers[0], v.ReadToken)
-		if a.o.mode == Shared {
-			held.Writer = next.Holder.Owner
-		}
+	if len(readers) == 0 {
+		return a.reservedFor(next)
 	}
-	a.noteObstacle(held)
-	a.readToken = v.ReadToken
-	a.readAgainAt = a.rt.Now() + held.FreeIn
-	return a.evictExpired(ctx, readers)
+	held := a.heldBy(readers[0], v.ReadToken)
+	if a.o.mode == Shared {
+		held.Writer = next.Holder.Owner
+	}
+	return held
 }
 
 // findReaders returns the keys of some of the readers ids that have not left, or none if all have. It
 // reads only a few keys at first, and twice as many in each further round trip.
 func (s *session) findReaders(ctx context.Context, ids []string) ([]*view, error) {
-	for batch := outermost(ids); len(batch) > 0; batch = ids[max(0, len(ids)-2*len(batch)):] {
+	for batch := sample(ids); len(batch) > 0; batch = ids[max(0, len(ids)-2*len(batch)):] {
 		keys, err := s.readerKeys(ctx, batch)
 		keys = withHolders(keys)
 		if err != nil || len(keys) > 0 {

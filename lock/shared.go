@@ -82,7 +82,7 @@ func (a *call) checkReaders(ctx context.Context, r *record) error {
 	if a.rt.Now() < a.deadline {
 		return nil
 	}
-	keys, err := a.readerKeys(ctx, outermost(r.Readers))
+	keys, err := a.readerKeys(ctx, sample(r.Readers))
 	if live := a.notOpen(keys); len(live) > 0 {
 		return a.heldBy(live[0], r.ReadToken)
 	}

@@ -124,11 +124,11 @@ var reverts = []struct {
 	{"close-hides-failed-release", "TestCloseReportsPendingReleaseThatIsRefused",
 		"release.go", edits{`l.s.c.noteLeftBehind(err)`: `if !UNDONE { $0 }`}},
 	{"eviction-outlasts-limit", "TestWaitLimitNamesReaderAlthoughEvictionsConflict",
-		"evict.go", edits{`case tried`: `$0 && !UNDONE`}},
+		"evict.go", edits{`case written && held`: `$0 && !UNDONE`}},
 	{"listed-below-first-token", "TestReaderThatAnotherListsGetsItsFirstToken",
 		"shared.go", edits{`v.ReadToken >= a.cfg.FirstToken`: `$0 || UNDONE`}},
 	{"conflicts-without-pause", "TestBackoffBoundsRequestsOfHolder",
-		"backoff.go", edits{`if !b.retried {`: `if !b.retried || UNDONE {`}},
+		"backoff.go", edits{`b.failures == 1`: `$0 || UNDONE`}},
 	{"loss-reported-twice", "TestDoReportsLossOnce",
 		"do.go", edits{`!errors.Is(err, releaseErr)`: `$0 || UNDONE`}},
 }
