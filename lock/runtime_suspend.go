@@ -35,7 +35,7 @@ var processWatch = &suspendWatch{now: bootTime}
 // bubble gets one of its own, because it cannot share timers or channels with those outside. Its
 // time.Now gives it away by having no monotonic reading for Round to strip.
 func hostWatch() *suspendWatch {
-	if now := time.Now(); now == now.Round(0) { //nolint:revive // Equal ignores the monotonic reading
+	if now := time.Now(); now == now.Round(0) { // Equal would ignore the monotonic reading
 		return &suspendWatch{now: bootTime}
 	}
 	return processWatch
