@@ -175,6 +175,8 @@ func TestPauseAtRequestFindsNarrowRace(t *testing.T) {
 	slow.Simulation(t)
 	base := fixture.Default(t, "lease-from-reply", "pause")
 	base.Workload.Try = 1000
+	// On the slowest networks the window is not narrow, and a try may run out of time again and again.
+	base.Workload.Uneven = 0
 	s := campaign(t, Campaign{Base: base, First: fixture.FirstSeed(t), Seeds: max(200, fixture.Count(300, 10)), Workers: 2})
 	atRequest := 0
 	for _, f := range s.Failures {
