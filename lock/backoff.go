@@ -98,6 +98,10 @@ func (b *backoff) awaitChange(ctx context.Context, key string, v *view) (*view, 
 		began := s.rt.Now()
 		if next, err := s.watch(ctx, key, v, until); !errors.Is(err, errWatchFailed) {
 			b.owed = s.rt.Now()-began < b.shortest() // a watch that does not block is no pause
+			if next != nil && next.Holder != nil && !next.names(v.Holder.ID) {
+				b.failures++ // another client has won a race that this one was too slow to enter
+				b.owed = b.owed || b.failures > 1
+			}
 			return next, err
 		}
 	}

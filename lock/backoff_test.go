@@ -126,21 +126,28 @@ func TestBackoffBoundsRequestsOfHolder(t *testing.T) {
 	})
 }
 
-// A waiter that has lost races pauses. If it did not watch again afterwards, each new call would be
-// quicker to see a release, and it would starve.
-func TestWaiterWatchesAgainAfterLostRaces(t *testing.T) {
+// A waiter that misses its chances must pause, or it would send requests at every grant. But it must watch
+// again afterwards, or each new call would be quicker to see a release, and it would starve.
+func TestWaiterThatMissesGrantsPausesAndWatchesAgain(t *testing.T) {
 	run(t, "", func(t *testing.T) {
-		s := &lyingStore{Store: memory.New(), lie: conflicts(func(string) bool { return fakeNow() < ttl })}
-		waiter := startAcquire(t.Context(), newClient(t, s, config("waiter")), "k")
-		time.Sleep(ttl - 1)
-		for _, holder := range permits(20) {
-			put(t, s.Store, "k", heldBy(holder, 1))
-			time.Sleep(200 * ms)
+		a := newTestClient(t, memory.New(), "a")
+		tamper(t, a.store, heldBy("first", 1))
+		startAcquire(t.Context(), a.Client, "k")
+		changeHands(t, a.store.Store, ttl)
+		a.store.takeCalls()
+		changeHands(t, a.store.Store, ttl)
+		calls := a.store.takeCalls()
+		if watches := len(slices.DeleteFunc(slices.Clone(calls), func(op string) bool { return op != "wait" })); watches < 5 || len(calls) > 60 {
+			t.Errorf("%d requests in a ttl, of which %d are watches", len(calls), watches)
 		}
-		put(t, s.Store, "k", freeRecord)
-		released := fakeNow()
-		wantNear(t, "granted at", waiter.wait(t), released, 0)
 	})
+}
+
+// changeHands gives the lock "k" a new holder every 20 ms for the time d, so fast that nobody sees it free.
+func changeHands(t *testing.T, mem *memory.Store, d time.Duration) {
+	for end := fakeNow() + d; fakeNow() < end; time.Sleep(20 * ms) {
+		put(t, mem, "k", heldBy(fakeNow().String(), 1))
+	}
 }
 
 // A user with a watch may set PollEvery very high.
