@@ -119,7 +119,10 @@ func (a *call) acquire() (*Lease, error) {
 		if !errors.Is(err, ErrUnreachable) {
 			a.cleanups.wait(ctx, a.rt, never)
 		}
-		if errors.Is(err, errRestart) || errors.Is(err, errWriteRefused) && a.makeRoom(ctx, a.readers) {
+		if errors.Is(err, errWriteRefused) {
+			err = a.makeRoom(ctx, err)
+		}
+		if errors.Is(err, errRestart) {
 			err = restarts.retry(ctx)
 		}
 		if err != nil {

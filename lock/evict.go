@@ -157,26 +157,37 @@ func needsTidying(from, to int) bool {
 func (s *session) tidyLater(ctx context.Context, ids []string) {
 	s.c.cleanUp(ctx, s.cfg.pace(), func(ctx context.Context) error {
 		if keys, _ := s.readerKeys(ctx, ids); 2*len(s.notOpen(keys)) <= len(ids) {
-			s.tidy(ctx, ids, keys)
+			_, _ = s.tidy(ctx, ids, keys)
 		}
 		return nil
 	})
 }
 
-// makeRoom tidies a list of readers that the store has refused to take any longer, as it may before the
-// list's turn has come. It reports whether the list has become shorter.
-func (s *session) makeRoom(ctx context.Context, ids []string) bool {
-	return len(ids) > 0 && s.tidy(ctx, ids, make([]*view, len(ids)))
+// makeRoom is called when the store has refused a write of the lock's record. Its list of readers may
+// have become too long before its turn to be tidied. makeRoom returns errRestart if it has shortened the
+// list, and otherwise the error for the caller.
+func (a *call) makeRoom(ctx context.Context, refusal error) error {
+	if len(a.readers) == 0 {
+		return refusal
+	}
+	v, err := a.tidy(ctx, a.readers, make([]*view, len(a.readers)))
+	switch {
+	case err == nil && len(without(a.readers, v.Readers)) > 0:
+		return errRestart
+	case err != nil && !Definite(err): // a write may still be on its way
+		return err
+	}
+	return refusal
 }
 
 // tidy evicts those of the readers ids that have left, as evictOpen does, and takes them off the list
-// unless a writer has the record. It reports whether any of ids is off the list afterwards. Readers
-// that it fails to evict in time stay listed.
-func (s *session) tidy(ctx context.Context, ids []string, keys []*view) (shorter bool) {
+// unless a writer has the record. It returns the record as it leaves it. Readers that it fails to evict
+// in time stay listed.
+func (s *session) tidy(ctx context.Context, ids []string, keys []*view) (*view, error) {
 	evicting, stop := withTimeout(ctx, s.rt, s.cfg.answerLimit(), errOutOfTime)
 	evicted, _ := s.evictOpen(evicting, ids, keys)
 	stop()
-	v, err := s.update(ctx, s.name, nil, func(v *view) (*record, error) {
+	return s.update(ctx, s.name, nil, func(v *view) (*record, error) {
 		r := v.withoutHolder()
 		evicted.dropFrom(r)
 		if !s.isOpen(v) || len(r.Readers) == len(v.Readers) {
@@ -184,7 +195,6 @@ func (s *session) tidy(ctx context.Context, ids []string, keys []*view) (shorter
 		}
 		return r, nil
 	})
-	return err == nil && len(without(ids, v.Readers)) > 0
 }
 
 // evictExpired lets a waiter evict the readers whose keys it has seen expire. The writers that get the

@@ -223,3 +223,22 @@ func TestWaiterReadsKeysOfReadersOnceInTTL(t *testing.T) {
 		}
 	})
 }
+
+// The call's write is refused, and it is canceled while it tries to shorten the list.
+func TestRefusalIsNotDefiniteWhileTidyingIsUnanswered(t *testing.T) {
+	run(t, "", func(t *testing.T) {
+		a := newFairClient(t, memory.New(), "a")
+		tamper(t, a.store, `{"v":3,"token":5,"readers":["left"],"read_token":5}`)
+		next := refuse
+		a.store.set(func(c call) effect {
+			if c.op != "cas" || c.key != "k" {
+				return pass
+			}
+			defer func() { next = loseRequest }()
+			return next
+		})
+		if _, err := a.Acquire(within(t, 100*ms), "k"); lock.Definite(err) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
