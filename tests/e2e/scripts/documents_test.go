@@ -15,7 +15,7 @@ import (
 //
 // In a block of the language "console", a line that begins with "$ " is a command, and the lines after
 // it are its standard output. Numbers and spacing may differ, and "..." stands for any text. The exit
-// status must be 1 if a line begins with VIOLATION or the first with "--- FAIL", and 0 otherwise. "go run" and
+// status must be 1 if a line begins with VIOLATION or "--- FAIL", and 0 otherwise. "go run" and
 // "go install" run in the checkout. A block that follows <!-- file NAME --> is written to that file.
 // Commands that cannot run here are in a block of the language "sh" that begins with "# Needs".
 func TestDocuments(t *testing.T) {
@@ -115,7 +115,7 @@ func (s step) run(t *testing.T, root, dir, bin string) {
 		t.Fatal(err)
 	}
 	want := 0
-	if strings.Contains("\n"+s.text, "\nVIOLATION") || strings.HasPrefix(s.text, "--- FAIL") {
+	if strings.Contains("\n"+s.text, "\nVIOLATION") || strings.Contains("\n"+s.text, "\n--- FAIL") {
 		want = 1
 	}
 	if got := cmd.ProcessState.ExitCode(); got != want || !quotes(s.text, string(stdout)) {
