@@ -90,7 +90,7 @@ func TestFairCandidatesLeadInOrder(t *testing.T) {
 			if err := runs[i].stop(); err != nil {
 				t.Error(err)
 			}
-			synctest.Wait()
+			time.Sleep(ttl / 10) // a waiter pauses briefly if its watch has just returned at once
 		}
 		if keys, _ := store.List(t.Context(), ""); d.starts() != "a b d e f" || len(keys) != 1 {
 			t.Errorf("the leaders were %q, and the keys are %q", d.starts(), keys)
