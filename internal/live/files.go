@@ -1,7 +1,7 @@
 package live
 
 import (
-	"github.com/lockproof/lockproof/internal/filecall"
+	"github.com/lockproof/lockproof/internal/live/filecall"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 

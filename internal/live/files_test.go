@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 func TestFilesFaultsAtCalls(t *testing.T) {

@@ -3,9 +3,9 @@ package live
 import (
 	"os/exec"
 
-	"github.com/lockproof/lockproof/internal/faketime"
-	"github.com/lockproof/lockproof/internal/filecall"
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/faketime"
+	"github.com/lockproof/lockproof/internal/live/filecall"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // A Launcher starts processes, and prepares them for the faults that need a tracer. The zero Launcher starts them

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
-	"github.com/lockproof/lockproof/internal/lastwords"
+	"github.com/lockproof/lockproof/internal/live/child"
+	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/lock"
 )
 

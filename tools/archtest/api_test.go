@@ -126,7 +126,7 @@ func TestPublicAPI(t *testing.T) {
 }
 
 func TestPublicAPIFindsViolations(t *testing.T) {
-	const header = `package sim; import "` + module + `/internal/child"; `
+	const header = `package sim; import "` + module + `/internal/live/child"; `
 	for _, text := range []string{
 		`func F(t *child.Tail) {}`,
 		`func (P) M() []child.Tail { return nil }`,
@@ -142,7 +142,7 @@ func TestPublicAPIFindsViolations(t *testing.T) {
 		`var V = v; var v child.Tail`,
 		`const C = child.Tail(1)`,
 	} {
-		wantFinding(t, checkPublicAPI(bad(t, "sim/x.go", header+text)), "internal/child.Tail")
+		wantFinding(t, checkPublicAPI(bad(t, "sim/x.go", header+text)), "internal/live/child.Tail")
 	}
 	good := `type P struct{ output child.Tail }; func f(child.Tail) int; func F() { var _ child.Tail }
 		var V = f(child.Tail{}); const C int = child.Size`

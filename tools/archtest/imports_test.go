@@ -20,6 +20,12 @@ type layer struct {
 // and those listed before it. It belongs to the layer with the longest matching dir.
 var layers = []layer{
 	{dir: "internal", external: true}, // small helpers; the larger internal packages follow
+	// These parts of the real world know nothing of locks or faults.
+	{dir: "internal/live/lastwords", only: []string{}},
+	{dir: "internal/live/child", only: []string{"internal", "internal/live/lastwords"}, external: true},
+	{dir: "internal/live/trace", only: []string{}, external: true},
+	{dir: "internal/live/filecall", only: []string{"internal/live/trace"}, external: true},
+	{dir: "internal/live/faketime", only: []string{"internal/live/child", "internal/live/trace"}, external: true},
 	{dir: "lock", only: []string{}},
 	{dir: "lockotel", only: []string{"lock"}, external: true},
 	{dir: "backends/internal", only: []string{"lock"}},
@@ -43,7 +49,7 @@ var layers = []layer{
 	{dir: "internal/symptomtext", only: []string{"linearizability/verdict"}},
 	{dir: "linearizability", only: []string{"linearizability", "fault", "internal", "history", "internal/limits"}, external: true},
 	{dir: "locktest/subject", only: []string{"lock", "history"}},
-	{dir: "internal/subjects", only: []string{"internal/redact", "internal/lastwords", "lock", "history", "locktest/subject"}, external: true},
+	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault", "internal/drift"}},
 	{dir: "internal/simlog", only: []string{"lock", "fault", "internal/wire", "sim"}},
 	{dir: "internal/live", only: []string{"internal", "internal/drift", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},
@@ -65,7 +71,7 @@ var layers = []layer{
 	{dir: "internal/explore/search"},
 	{dir: "internal/explore"},
 	{dir: "internal/workload/apptest"},
-	{dir: "internal/report", only: []string{"internal", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
+	{dir: "internal/report", only: []string{"internal", "internal/live/lastwords", "lock", "fault", "sim", "internal/wire", "history", "internal/limits", "linearizability", "internal/executor", "internal/workload", "internal/explore"}, external: true},
 	{dir: "locktest"},
 	{dir: "internal/servers", external: true},
 	{dir: "testbed", only: []string{"internal/executor/backend", "internal/servers"}},

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/internal/checkout"
-	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/live/child"
 )
 
 // A workspace is a checkout of the repository, and the directory where libraries are installed.

@@ -17,8 +17,8 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/fastforward"
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/humanize"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // checkSkippable returns an error if time cannot be skipped on the named backend.

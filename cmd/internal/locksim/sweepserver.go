@@ -20,7 +20,7 @@ import (
 
 	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/resultfile"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/statefile"

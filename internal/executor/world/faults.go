@@ -13,8 +13,8 @@ import (
 	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/live/trace"
 	"github.com/lockproof/lockproof/internal/subjects"
-	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // LiveKinds parses a value of the flag --faults, for a run of the subject on the real backend k. It

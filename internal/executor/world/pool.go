@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/live/stall"
 )
 

@@ -20,9 +20,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
 	"github.com/lockproof/lockproof/internal/explore"
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/child"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/live/stall"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/live/child"
 )
 
 // A reading is the state of our processes, which are this process and its descendants.

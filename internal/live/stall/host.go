@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // WatchHost measures the stalls of this process.

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
 	"github.com/lockproof/lockproof/internal/live"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // processTick is the interval at which another process's threads are sampled. It affects only the

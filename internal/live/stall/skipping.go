@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // WatchAll measures how long some processes wait for a CPU. The function returns their present IDs.

@@ -17,7 +17,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	"go.uber.org/goleak"
 
-	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/slow"

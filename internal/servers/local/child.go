@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/child"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // childGrace is how long a child's output may still be read after it has exited.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/faketime"
+	"github.com/lockproof/lockproof/internal/live/faketime"
 )
 
 // FakeClock restarts the server with a wall clock of its own, for SetClock. The server is then traced,

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
+	"github.com/lockproof/lockproof/internal/live/child"
 	"github.com/lockproof/lockproof/internal/tempdir"
 	"github.com/lockproof/lockproof/locktest/subject"
 )

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/lastwords"
+	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/locktest/subject"

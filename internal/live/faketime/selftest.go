@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // Available returns nil if a [Clock] works on this host. Otherwise the error gives the reason, and wraps

@@ -22,8 +22,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockproof/lockproof/internal/child"
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/child"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // The call is prctl(requestOption, buffer, length of the request, length of the buffer). It returns the length of the

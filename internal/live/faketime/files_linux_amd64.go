@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 func (s *Skipper) fileRules() []trace.Rule {

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // stubEntries has the position of each function in stubCode.

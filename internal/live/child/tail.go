@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/lockproof/lockproof/internal/lastwords"
+	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/redact"
 )
 

@@ -2,7 +2,7 @@
 
 package faketime
 
-import "github.com/lockproof/lockproof/internal/trace"
+import "github.com/lockproof/lockproof/internal/live/trace"
 
 // New fails on this system, so the following are never used.
 

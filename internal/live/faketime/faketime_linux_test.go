@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/lockproof/lockproof/internal/live/trace"
 	"github.com/lockproof/lockproof/internal/slow"
-	"github.com/lockproof/lockproof/internal/trace"
 )
 
 // programs are what the test binary does with one of these arguments.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // maxData is how many bytes of a read or a write are kept. It is far more than a report shows, so that a secret is

@@ -1,6 +1,6 @@
 package faketime
 
-import "github.com/lockproof/lockproof/internal/trace"
+import "github.com/lockproof/lockproof/internal/live/trace"
 
 // stubEntries has the position of each function in stubCode.
 var stubEntries = map[string]int{"clock_gettime": 0, "gettimeofday": 0x54}

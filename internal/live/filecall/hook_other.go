@@ -2,7 +2,7 @@
 
 package filecall
 
-import "github.com/lockproof/lockproof/internal/trace"
+import "github.com/lockproof/lockproof/internal/live/trace"
 
 // Hook returns the error of trace.Available.
 func Hook(string, Handler) (trace.Hook, error) { return trace.Hook{}, trace.Available() }

@@ -19,8 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/child"
-	"github.com/lockproof/lockproof/internal/trace"
+	"github.com/lockproof/lockproof/internal/live/child"
+	"github.com/lockproof/lockproof/internal/live/trace"
 )
 
 // A Clock is the wall clock of the programs that it starts, and of their descendants. The monotonic clock and the timers
