@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/lockproof/lockproof/internal/drift"
+	"github.com/lockproof/lockproof/fault/drift"
 )
 
 // never is a time that no run reaches.

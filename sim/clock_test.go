@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/lockproof/lockproof/internal/drift"
+	"github.com/lockproof/lockproof/fault/drift"
 )
 
 // skewedClock draws a clock that has gone through several rates, and returns it with the true time

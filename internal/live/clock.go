@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/drift"
+	"github.com/lockproof/lockproof/fault/drift"
 )
 
 // ClockConfig contains a clock's readings at the start of the run. The zero value works.

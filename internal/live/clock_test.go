@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/lockproof/lockproof/internal/drift"
+	"github.com/lockproof/lockproof/fault/drift"
 )
 
 // manualClock is a true time that the test advances.

@@ -88,7 +88,7 @@ var clockReaders = map[string]string{
 // deterministic lists the trees whose code must behave the same in every run.
 var deterministic = []string{
 	"lock", "sim", "fault",
-	"internal/drift", "internal/simlog", "internal/faulttable", "internal/faultinfo", "internal/faultplan",
+	"internal/wire/simlog", "internal/faulttable", "internal/faultinfo", "internal/faultplan",
 }
 
 // packageVariables lists the allowed package-level variables other than errors.

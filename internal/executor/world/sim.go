@@ -7,8 +7,8 @@ import (
 
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/simlog"
 	"github.com/lockproof/lockproof/internal/wire"
+	"github.com/lockproof/lockproof/internal/wire/simlog"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/locktest/subject"
 	"github.com/lockproof/lockproof/sim"
