@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/docpage"
 	"github.com/lockproof/lockproof/linearizability/internal/promises"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -34,5 +33,5 @@ func TestReferencePage(t *testing.T) {
 		fmt.Fprintf(&page, "| `%s` | %s | %s |\n", p.Name, p.Summary, p.Promise)
 	}
 	page.WriteString("\n## Semaphores\n\nThese assume a single holder, and are `n/a` for a semaphore:\n\n" + strings.Join(oneHolder, ""))
-	docpage.Check(t, "../docs/reference/properties.md", "properties", page.String())
+	checkPage(t, "../docs/reference/properties.md", "properties", page.String())
 }

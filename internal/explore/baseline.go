@@ -14,8 +14,7 @@ import (
 
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/resultfile"
-	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -53,7 +52,7 @@ func ReadBaseline(path string) (exact, bare []string, err error) {
 
 // readBaseline is like ReadBaseline, but also returns the text of the file.
 func readBaseline(path string) (text string, exact, bare []string, err error) {
-	b, err := resultfile.ReadFile(path, maxBaselineSize)
+	b, err := safefile.ReadFile(path, maxBaselineSize)
 	if err != nil {
 		return "", nil, nil, err
 	}
@@ -178,7 +177,7 @@ func UpdateBaseline(path string, s *Summary) (added []string, err error) {
 			text += BaselineLine(missing) + "  # " + humanize.Line(f.Title) + "\n"
 		}
 	}
-	if err := statefile.Replace(path, []byte(text), perm); err != nil {
+	if err := safefile.Replace(path, []byte(text), perm); err != nil {
 		return nil, err
 	}
 	for i := range s.Findings {

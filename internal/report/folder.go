@@ -13,7 +13,7 @@ import (
 
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -151,7 +151,7 @@ func (s *Section) isIn(dir string) error {
 	r := s.Sample()
 	if r == nil {
 		var old overview
-		b, err := resultfile.ReadFile(filepath.Join(dir, SummaryFile), maxFileSize)
+		b, err := safefile.ReadFile(filepath.Join(dir, SummaryFile), maxFileSize)
 		if cmp.Or(err, json.Unmarshal(b, &old)) != nil || old.TraceHash == "" || old.TraceHash != s.view().TraceHash {
 			return ErrOtherRun
 		}

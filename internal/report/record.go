@@ -14,7 +14,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -70,7 +70,7 @@ func ReadFolder(dir string) (*executor.Result, error) {
 		return nil, err
 	}
 	path := filepath.Join(dir, HistoryFile)
-	file, err := resultfile.Open(path)
+	file, err := safefile.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func ReadRecord(dir string, r *executor.Result) (err error) {
 
 // readFile reads and decodes a file. The error names it.
 func readFile[T any](path string, decode func([]byte) (T, error)) (v T, err error) {
-	b, err := resultfile.ReadFile(path, maxFileSize)
+	b, err := safefile.ReadFile(path, maxFileSize)
 	if err != nil {
 		return v, err
 	}
@@ -131,7 +131,7 @@ func decodeVerdict(b []byte) (v verdictFile, err error) {
 }
 
 func readRequests(path string) (requests []wire.Request, err error) {
-	file, err := resultfile.Open(path)
+	file, err := safefile.Open(path)
 	if err != nil {
 		return nil, err
 	}

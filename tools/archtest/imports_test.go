@@ -32,7 +32,6 @@ var layers = []layer{
 	{dir: "backends", only: []string{"lock", "backends/internal"}, external: true},
 	{dir: "internal/servers/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
-	{dir: "internal/adapterkit", only: []string{"adapters"}},
 	{dir: "adapters/libraries", only: []string{}, external: true},
 	{dir: "fault/drift", only: []string{}},
 	{dir: "internal/faulttable", only: []string{}},

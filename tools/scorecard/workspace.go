@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/checkout"
 	"github.com/lockproof/lockproof/internal/live/child"
 )
 
@@ -26,7 +25,7 @@ type workspace struct {
 
 // openWorkspace returns the workspace of the checkout that contains the working directory.
 func openWorkspace(ctx context.Context) (*workspace, error) {
-	root, found := checkout.Find("adapters/libraries/README.md")
+	root, found := findCheckout("adapters/libraries/README.md")
 	if !found {
 		return nil, errors.New("run it in a checkout of the repository")
 	}

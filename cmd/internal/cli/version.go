@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 // MaxProgramSize bounds a program that is read or hashed, in bytes. It is several times
@@ -101,7 +101,7 @@ func Identify() (Identity, error) { return identify() }
 var identify = sync.OnceValues(func() (id Identity, err error) {
 	self, err := os.Executable()
 	if err == nil {
-		id.Binary, err = resultfile.Digest(self, MaxProgramSize)
+		id.Binary, err = safefile.Digest(self, MaxProgramSize)
 	}
 	if err != nil {
 		return id, fmt.Errorf("identify this program: %w", err)

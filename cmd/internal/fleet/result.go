@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 // Result is what a worker has stored for a job.
@@ -89,7 +89,7 @@ func (s *Sweep) resultOf(ctx context.Context, key string) (*Result, error) {
 		}
 	}
 	r := &Result{Worker: m.Header.Get(workerHeader)}
-	z, err := resultfile.Gunzip(bytes.NewReader(m.Data))
+	z, err := safefile.Gunzip(bytes.NewReader(m.Data))
 	if err == nil {
 		r.Data, err = io.ReadAll(z)
 	}

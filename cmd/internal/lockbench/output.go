@@ -16,7 +16,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lockbench/report"
 	"github.com/lockproof/lockproof/internal/humanize"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -46,7 +46,7 @@ type output struct {
 	stdout  io.Writer
 	stderr  io.Writer
 	json    io.Writer // nil without --json
-	files   resultfile.Set
+	files   safefile.Set
 	dir     string   // of --out
 	created []string // the directories that open created, innermost first
 	verbose bool

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/cmd/internal/lockbench/report"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -54,7 +54,7 @@ func writerFor(dir, input string) (func(string, *result.Result) error, error) {
 	write := report.WriteFiles
 	for _, path := range report.Paths(dir) {
 		switch {
-		case dir == "" || !resultfile.Same(path, input):
+		case dir == "" || !safefile.Same(path, input):
 		case filepath.Base(path) == report.JSONFile:
 			write = report.WriteViews
 		default:
@@ -68,7 +68,7 @@ func writerFor(dir, input string) (func(string, *result.Result) error, error) {
 const maxResultSize = 256 << 20
 
 func readResult(path string) (*result.Result, error) {
-	b, err := resultfile.ReadFile(path, maxResultSize)
+	b, err := safefile.ReadFile(path, maxResultSize)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/report"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -176,7 +176,7 @@ var jepsenStart = regexp.MustCompile(`^(?:[\s,\[(]|;.*\n)*(?:#[\w./]*\s*\{|\{[\s
 func readHistoryFile(r io.Reader) (f historyFile, err error) {
 	in := bufio.NewReader(r)
 	if magic, err := in.Peek(2); err == nil && magic[0] == 0x1f && magic[1] == 0x8b {
-		unpacked, err := resultfile.Gunzip(in)
+		unpacked, err := safefile.Gunzip(in)
 		if err != nil {
 			return f, err
 		}

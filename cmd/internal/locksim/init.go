@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
-	"github.com/lockproof/lockproof/internal/adapterkit"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 )
 
 func initCommand() *cobra.Command {
 	var languages []string
-	for _, k := range adapterkit.Kits() {
+	for _, k := range adapters.Kits() {
 		languages = append(languages, k.Language)
 	}
 	choice := strings.Join(languages, "|")
@@ -69,7 +69,7 @@ It is like go build, but also works in a workspace that does not use DIR.`,
 }
 
 func writeAdapter(out io.Writer, language, dir string) error {
-	k, err := adapterkit.Find(language)
+	k, err := adapters.FindKit(language)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/lockproof/lockproof/cmd/internal/lookup"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/report"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 // stdinPath is the path that means standard input.
@@ -22,8 +22,8 @@ func openInput(path string) (io.ReadCloser, error) {
 	if path == stdinPath {
 		return io.NopCloser(os.Stdin), nil
 	}
-	f, err := resultfile.Open(path)
-	if errors.Is(err, resultfile.ErrNotRegular) {
+	f, err := safefile.Open(path)
+	if errors.Is(err, safefile.ErrNotRegular) {
 		return nil, fmt.Errorf("%w; use - for standard input", err)
 	}
 	if err != nil {
@@ -34,7 +34,7 @@ func openInput(path string) (io.ReadCloser, error) {
 
 // protectInputs prevents the result files from overwriting inputs, which may be files, run
 // folders or "-". It skips empty names.
-func protectInputs(files *resultfile.Set, inputs ...string) error {
+func protectInputs(files *safefile.Set, inputs ...string) error {
 	for _, path := range inputs {
 		var err error
 		switch path {

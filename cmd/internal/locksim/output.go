@@ -22,7 +22,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/report"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 // outputFlags select where results go.
@@ -56,7 +56,7 @@ type output struct {
 	stdout io.Writer // human-readable output
 	stderr io.Writer
 	sinks  []*sink
-	files  resultfile.Set
+	files  safefile.Set
 	errs   []string          // write errors; a command may add its own before finish
 	repeat string            // see report.Section.Repeat
 	told   []finding.Finding // see report.TerminalOptions.Told
@@ -67,7 +67,7 @@ type sink struct {
 	flag   string
 	path   string
 	render func(w io.Writer, errs []string, sections ...report.Section) error
-	file   *resultfile.File // nil: standard output
+	file   *safefile.File // nil: standard output
 	stdout io.Writer
 }
 

@@ -21,9 +21,8 @@ import (
 	natsstore "github.com/lockproof/lockproof/backends/nats"
 	"github.com/lockproof/lockproof/cmd/internal/cli"
 	"github.com/lockproof/lockproof/internal/live/child"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/servers/local"
-	"github.com/lockproof/lockproof/internal/statefile"
 )
 
 // defaultSweepDir has a slash on every system, so that help is the same on all.
@@ -100,7 +99,7 @@ func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*
 	if err := checkServerDir(f.dir); err != nil {
 		return nil, err
 	}
-	err := statefile.Update(path, func(old []byte) ([]byte, error) {
+	err := safefile.Update(path, func(old []byte) ([]byte, error) {
 		port := 0
 		if old != nil {
 			var err error
@@ -122,7 +121,7 @@ func (f *sweepServerFlags) connectLocal(ctx context.Context, mode serverMode) (*
 		if s.embedded, err = local.StartNATS(ctx, local.NATSConfig{Port: port, StoreDir: f.dir, Token: token}); err != nil {
 			return nil, err
 		}
-		if err := statefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {
+		if err := safefile.Replace(filepath.Join(f.dir, tokenFile), []byte(token), 0o600); err != nil {
 			return nil, err
 		}
 		url := s.embedded.URL()
@@ -153,7 +152,7 @@ func checkServerDir(dir string) error {
 		case errors.Is(err, fs.ErrNotExist): // not created yet, or removed by a running server
 			return nil
 		case err == nil && !entry.IsDir() && !entry.Type().IsRegular():
-			return fmt.Errorf("%s is %w; remove it", path, resultfile.ErrNotRegular)
+			return fmt.Errorf("%s is %w; remove it", path, safefile.ErrNotRegular)
 		}
 		return err
 	}
@@ -165,7 +164,7 @@ func checkServerDir(dir string) error {
 func dialEmbedded(url, dir string) (*nats.Conn, error) {
 	const maxToken = 1 << 10
 	token := func() string {
-		b, _ := resultfile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server rejects an empty token
+		b, _ := safefile.ReadFile(filepath.Join(dir, tokenFile), maxToken) // the server rejects an empty token
 		return string(b)
 	}
 	return nats.Connect(url, append(sweepConnectOptions(), nats.TokenHandler(token), nats.IgnoreAuthErrorAbort())...)

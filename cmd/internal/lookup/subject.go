@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/redact"
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
@@ -88,7 +88,7 @@ func commandSubject(ctx context.Context, name, backend string, t Trust) (s subje
 func DigestFiles(paths []string) string {
 	h := sha256.New()
 	for _, path := range paths {
-		if digest, err := resultfile.Digest(path, cli.MaxProgramSize); err == nil {
+		if digest, err := safefile.Digest(path, cli.MaxProgramSize); err == nil {
 			_, _ = h.Write([]byte(digest))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockproof/lockproof/internal/adapterkit"
+	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/internal/servers/require"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
@@ -55,7 +55,7 @@ type notInstalledError struct{ error }
 func (notInstalledError) Missing() bool { return true }
 
 // prepare writes a kit as locksim init does, and builds the toy adapter in the place of the kit's own.
-func prepare(t *testing.T, k adapterkit.Kit) program {
+func prepare(t *testing.T, k adapters.Kit) program {
 	if k.Language == "go" {
 		self, err := os.Executable()
 		must(t, err)

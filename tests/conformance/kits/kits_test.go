@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/adapters"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/adapterkit"
 	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 )
 
 func TestKits(t *testing.T) {
-	for _, k := range adapterkit.Kits() {
+	for _, k := range adapters.Kits() {
 		t.Run(k.Language, func(t *testing.T) {
 			t.Parallel()
 			p := prepare(t, k)
@@ -628,7 +628,7 @@ func end(t *testing.T, p program) {
 }
 
 func TestGoKitSetsWallOffset(t *testing.T) {
-	d := prepare(t, adapterkit.Kit{Language: "go"}).start(t, "skewed")
+	d := prepare(t, adapters.Kit{Language: "go"}).start(t, "skewed")
 	a := d.expect(d.send(protocol.Request{Type: protocol.Describe, Protocol: 1, Settings: settings()}), protocol.OK)
 	if !slices.Equal(a.Can, []protocol.Capability{protocol.CanSetWallClock}) {
 		t.Errorf("declares %v", a.Can)

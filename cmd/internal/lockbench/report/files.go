@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/internal/safefile"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -69,7 +69,7 @@ func writeFiles(dir string, r *result.Result, files ...file) error {
 	staleChart := c == nil && hasOwnChart(dir)
 	for _, f := range files {
 		path := filepath.Join(dir, f.name)
-		if err := statefile.Replace(path, f.data, 0o644); err != nil {
+		if err := safefile.Replace(path, f.data, 0o644); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}

@@ -1,6 +1,4 @@
-// Package statefile updates a small file that persists between runs of a command and may
-// be shared by several processes.
-package statefile
+package safefile
 
 import (
 	"bytes"
@@ -11,12 +9,10 @@ import (
 	"path/filepath"
 
 	"github.com/gofrs/flock"
-
-	"github.com/lockproof/lockproof/internal/resultfile"
 )
 
-// maxSize is the largest file that Update reads, in bytes.
-const maxSize = 16 << 20
+// maxUpdateSize is the largest file that Update reads, in bytes.
+const maxUpdateSize = 16 << 20
 
 // lockSuffix names the file that is locked during a change. It is never removed, or two processes could
 // lock two files of that name.
@@ -36,14 +32,14 @@ func Update(path string, change func(old []byte) ([]byte, error)) (err error) {
 	}
 	// Opening a pipe would block, and a symbolic link would create a file elsewhere.
 	if info, err := os.Lstat(path + lockSuffix); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is %w; remove it", path+lockSuffix, resultfile.ErrNotRegular)
+		return fmt.Errorf("%s is %w; remove it", path+lockSuffix, ErrNotRegular)
 	}
 	held := flock.New(path + lockSuffix)
 	if err := held.Lock(); err != nil {
 		return fmt.Errorf("lock %s: %w", path+lockSuffix, err)
 	}
 	defer func() { err = errors.Join(err, held.Unlock()) }()
-	old, err := resultfile.ReadFile(path, maxSize)
+	old, err := ReadFile(path, maxUpdateSize)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

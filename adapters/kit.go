@@ -1,6 +1,4 @@
-// Package adapterkit lists the adapter kits, and writes a kit with a small working adapter to a
-// directory, for locksim init. The files of the kits are in package adapters.
-package adapterkit
+package adapters
 
 import (
 	"bytes"
@@ -12,13 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/lockproof/lockproof/adapters"
 )
 
 // Kit is the adapter kit of one language.
 type Kit struct {
-	// Language is also the name of the kit's directory in package adapters.
+	// Language is also the name of the kit's directory in [Files].
 	Language string
 	// Library is the kit's file and Adapter the file to edit, as slash-separated paths.
 	Library, Adapter string
@@ -39,8 +35,8 @@ func Kits() []Kit {
 	}
 }
 
-// Find returns the kit for a language.
-func Find(language string) (Kit, error) {
+// FindKit returns the kit for a language.
+func FindKit(language string) (Kit, error) {
 	var languages []string
 	for _, k := range Kits() {
 		if k.Language == language {
@@ -63,7 +59,7 @@ const (
 func (k Kit) Write(dir string) error {
 	files := map[string][]byte{}
 	for _, name := range []string{k.Library, k.Adapter} {
-		text, err := adapters.Files.ReadFile(k.Language + "/" + name)
+		text, err := Files.ReadFile(k.Language + "/" + name)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package statefile_test
+package safefile_test
 
 import (
 	"errors"
@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/statefile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 func TestUpdateConcurrent(t *testing.T) {
@@ -18,7 +18,7 @@ func TestUpdateConcurrent(t *testing.T) {
 	for range writers {
 		all.Go(func() {
 			for range changes {
-				err := statefile.Update(path, func(old []byte) ([]byte, error) {
+				err := safefile.Update(path, func(old []byte) ([]byte, error) {
 					n, _ := strconv.Atoi(string(old)) // no file yet: 0
 					return []byte(strconv.Itoa(n + 1)), nil
 				})
@@ -44,7 +44,7 @@ func TestUpdateErrorKeepsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused := errors.New("refused")
-	err := statefile.Update(path, func([]byte) ([]byte, error) { return []byte("new"), refused })
+	err := safefile.Update(path, func([]byte) ([]byte, error) { return []byte("new"), refused })
 	if !errors.Is(err, refused) {
 		t.Error(err)
 	}
@@ -54,7 +54,7 @@ func TestUpdateErrorKeepsFile(t *testing.T) {
 }
 
 func TestUpdateRejectsDirectory(t *testing.T) {
-	err := statefile.Update(t.TempDir(), func(old []byte) ([]byte, error) { return old, nil })
+	err := safefile.Update(t.TempDir(), func(old []byte) ([]byte, error) { return old, nil })
 	if err == nil {
 		t.Error("Update accepted a directory")
 	}

@@ -1,7 +1,4 @@
-// Package resultfile opens a command's result files before the work, so that a long
-// run does not end in "permission denied", keeps them from overwriting its inputs or
-// each other, and reads input files within bounds.
-package resultfile
+package safefile
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package resultfile_test
+package safefile_test
 
 import (
 	"errors"
@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 func TestUnwrittenFileIsUnchanged(t *testing.T) {
@@ -20,7 +20,7 @@ func TestUnwrittenFileIsUnchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var s resultfile.Set
+	var s safefile.Set
 	for _, path := range []string{fresh, older} {
 		if _, err := s.Create("--json", path); err != nil {
 			t.Fatal(err)
@@ -51,7 +51,7 @@ func TestUnwrittenFileIsUnchanged(t *testing.T) {
 }
 
 func TestErrorNamesFlag(t *testing.T) {
-	var s resultfile.Set
+	var s safefile.Set
 	if _, err := s.Create("--junit", t.TempDir()); err == nil || !strings.HasPrefix(err.Error(), "--junit: ") {
 		t.Error(err)
 	}
@@ -64,7 +64,7 @@ func TestCreateRejectsSameFileTwice(t *testing.T) {
 		t.Skip(err)
 	}
 	for _, again := range []string{path, filepath.Join(dir, ".", "x"), link} {
-		var s resultfile.Set
+		var s safefile.Set
 		if _, err := s.Create("--json", path); err != nil {
 			t.Fatal(err)
 		}
@@ -78,7 +78,7 @@ func TestCreateRejectsSameFileTwice(t *testing.T) {
 			t.Errorf("left behind: %v", left)
 		}
 	}
-	var s resultfile.Set
+	var s safefile.Set
 	for _, flag := range []string{"--json", "--junit"} {
 		if _, err := s.Create(flag, os.DevNull); err != nil {
 			t.Error(err)
@@ -91,7 +91,7 @@ func TestCreateRejectsSameFileTwice(t *testing.T) {
 
 func TestReplaceTruncates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x")
-	var s resultfile.Set
+	var s safefile.Set
 	f, err := s.Create("--json", path)
 	if err != nil {
 		t.Fatal(err)
@@ -114,10 +114,10 @@ func TestReadFileLimit(t *testing.T) {
 	if err := os.WriteFile(path, []byte("abc"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if b, err := resultfile.ReadFile(path, 3); err != nil || string(b) != "abc" {
+	if b, err := safefile.ReadFile(path, 3); err != nil || string(b) != "abc" {
 		t.Errorf("at the limit: %q, %v", b, err)
 	}
-	if _, err := resultfile.ReadFile(path, 2); err == nil {
+	if _, err := safefile.ReadFile(path, 2); err == nil {
 		t.Error("no error beyond the limit")
 	}
 }
@@ -128,7 +128,7 @@ func TestProtectStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
-	var s resultfile.Set
+	var s safefile.Set
 	defer func() { _ = s.Close() }()
 	if err := s.ProtectStream("standard input", stream); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 //go:build unix
 
-package resultfile_test
+package safefile_test
 
 import (
 	"io"
@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/resultfile"
+	"github.com/lockproof/lockproof/internal/safefile"
 )
 
 func TestCreateDoesNotBlockOnPipe(t *testing.T) {
@@ -18,7 +18,7 @@ func TestCreateDoesNotBlockOnPipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Skip(err)
 	}
-	var s resultfile.Set
+	var s safefile.Set
 	if _, err := s.Create("--json", path); err == nil || !strings.Contains(err.Error(), "--json") {
 		t.Fatalf("nobody reads it: %v", err)
 	}

@@ -1,5 +1,4 @@
-// Package checkout finds files of the repository, for its tools and tests.
-package checkout
+package main
 
 import (
 	"io/fs"
@@ -7,13 +6,13 @@ import (
 	"path/filepath"
 )
 
-// Find returns the working directory or the nearest one above it that contains file, a
+// findCheckout returns the working directory or the nearest one above it that contains file, a
 // slash-separated relative path. It skips a directory that is shared by all
 // users, such as /tmp, where anyone could have put the file.
-func Find(file string) (dir string, found bool) {
+func findCheckout(file string) (dir string, found bool) {
 	dir, err := os.Getwd()
 	for err == nil {
-		if _, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file))); err == nil && !shared(dir) {
+		if _, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file))); err == nil && !isShared(dir) {
 			return dir, true
 		}
 		if dir == filepath.Dir(dir) {
@@ -24,9 +23,9 @@ func Find(file string) (dir string, found bool) {
 	return "", false
 }
 
-// shared reports whether dir has the sticky bit, which marks a directory for all users.
+// isShared reports whether dir has the sticky bit, which marks a directory for all users.
 // Permissions would not tell: on Windows and its mounts every directory has them all.
-func shared(dir string) bool {
+func isShared(dir string) bool {
 	info, err := os.Stat(dir)
 	return err != nil || info.Mode()&fs.ModeSticky != 0
 }

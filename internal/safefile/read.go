@@ -1,4 +1,4 @@
-package resultfile
+package safefile
 
 import (
 	"compress/gzip"
