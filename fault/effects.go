@@ -1,7 +1,5 @@
 package fault
 
-import "github.com/lockproof/lockproof/internal/faulttable"
-
 // Effect is what a fault does. It is also the fault's short name, in flags and in the names of probes.
 type Effect string
 
@@ -97,9 +95,66 @@ const (
 
 // Effects returns every effect, in the order of the constants.
 func Effects() []Effect {
-	var effects []Effect
-	for _, name := range faulttable.Names() {
-		effects = append(effects, Effect(name))
+	effects := make([]Effect, len(table))
+	for i := range table {
+		effects[i] = table[i].Effect
 	}
 	return effects
+}
+
+// rank returns the position of e in [Effects], or the number of effects if e is unknown.
+func (e Effect) rank() int {
+	for i := range table {
+		if table[i].Effect == e {
+			return i
+		}
+	}
+	return len(table)
+}
+
+// Info returns the description of e, or the zero Info if e is unknown.
+func (e Effect) Info() Info {
+	if i := e.rank(); i < len(table) {
+		return table[i]
+	}
+	return Info{}
+}
+
+// Validate returns an error if e is not one of [Effects].
+func (e Effect) Validate() error {
+	if e.rank() == len(table) {
+		return unknownWord("effect", string(e), names(Effects()))
+	}
+	return nil
+}
+
+// Forms returns a valid fault, of client 0 or the store, for each usual way to trigger e: at a time, by chance,
+// and at each moment of the first request. Random plans and probes vary these.
+func (e Effect) Forms() (forms []Fault) {
+	info := e.Info()
+	add := func(onStore bool, t Trigger) {
+		f := Fault{Effect: e, Trigger: t}
+		if onStore {
+			f.Target = Store
+		}
+		if info.MinAmount != 0 {
+			f.Amount = 1
+		}
+		forms = append(forms, f)
+	}
+	if !info.OnMessage() {
+		add(info.OnStore(), Trigger{})
+	}
+	if info.byChance {
+		add(info.Answers, Trigger{Chance: Certain})
+	}
+	if info.byNth {
+		add(false, Trigger{Nth: 1})
+	}
+	if info.ByMoment {
+		for _, m := range moments() {
+			add(false, Trigger{Moment: m, Nth: 1})
+		}
+	}
+	return forms
 }

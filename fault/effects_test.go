@@ -8,8 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The table that describes the effects knows them only by name, so the compiler cannot tell whether
-// it agrees with the constants.
+// The compiler cannot tell whether each constant has a row in the table.
 func TestEveryConstantIsInTheTable(t *testing.T) {
 	source, err := os.ReadFile("effects.go")
 	if err != nil {

@@ -1,9 +1,8 @@
 package fault
 
 import (
+	"errors"
 	"time"
-
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Fault is one effect on one target, and what triggers it. Its times are true time, regardless of any clock in the run.
@@ -64,6 +63,14 @@ func classes() []Class {
 	return []Class{Reads, Writes, Waits, LockRequests, WorkRequests, ChosenRequests}
 }
 
+// Includes reports whether c includes the requests of the class other.
+func (c Class) Includes(other Class) bool { return c == AllRequests || c == other }
+
+// OfApplication reports whether only the script of an application can tell the requests of c.
+func (c Class) OfApplication() bool {
+	return c == LockRequests || c == WorkRequests || c == ChosenRequests
+}
+
 // Moment is a point in the life of a request.
 type Moment string
 
@@ -85,7 +92,7 @@ func (f Fault) FiresAt() Moment {
 	if f.Moment != "" {
 		return f.Moment
 	}
-	return Moment(faulttable.Describe(f.Effect).At)
+	return f.Effect.Info().at
 }
 
 // Repeats reports whether the fault can fire at more than one request.
@@ -93,3 +100,29 @@ func (t Trigger) Repeats() bool { return t.Every || t.Chance != 0 }
 
 // End returns when f ends if it fires at its Start.
 func (f Fault) End() time.Duration { return f.Start + f.Duration }
+
+// Impact returns the kind of harm that f does, such as delaying messages or pausing a client.
+func (f Fault) Impact() Impact { return f.Effect.Info().Impact }
+
+// Span returns which Durations f can have in a plan. A fault that repeats always lasts for some time.
+func (f Fault) Span() Span {
+	if f.Repeats() {
+		return Lasting
+	}
+	return f.Effect.Info().Span
+}
+
+// EndsAtOnce reports whether f is over once it has fired. Not every [Instant] fault is: the wait for a
+// lost message goes on, and so does the harm of a broken contract.
+func (f Fault) EndsAtOnce() bool {
+	return f.Span() == Instant && !f.Effect.Info().Blocks && f.Impact() != BreaksContract
+}
+
+// UnsupportedError is the reason why a fault cannot be injected, in the simulator or on a real server.
+type UnsupportedError string
+
+// Error returns the reason.
+func (u UnsupportedError) Error() string { return string(u) }
+
+// Unwrap returns [errors.ErrUnsupported].
+func (UnsupportedError) Unwrap() error { return errors.ErrUnsupported }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // MarshalText returns [Fault.String], or nothing for the zero Fault. It fails for another invalid fault.
@@ -58,15 +56,15 @@ func (f *Fault) parse(words []string) (err error) {
 		return errors.New("want " + grammar)
 	}
 	f.Effect = Effect(words[0])
-	info := faulttable.Describe(f.Effect)
-	if info.Name == "" {
-		return faulttable.Unknown(f.Effect)
+	if err := f.Effect.Validate(); err != nil {
+		return err
 	}
+	info := f.Effect.Info()
 	if f.Target, err = parseTarget(words[1]); err != nil {
 		return err
 	}
 	for i, word := range words[2:] {
-		if i == 0 && info.Unit != faulttable.NoUnit && isNumber(word) {
+		if i == 0 && info.Unit != NoUnit && isNumber(word) {
 			f.Amount, err = info.Unit.Parse(word)
 		} else {
 			err = f.parseWord(word)
@@ -95,7 +93,7 @@ func (t *Trigger) parseWord(word string) (err error) {
 	case word == "every":
 		t.Every = true
 	case t.Chance == 0 && strings.HasSuffix(word, "%"):
-		t.Chance, err = faulttable.PerMille.Parse(word)
+		t.Chance, err = PerMille.Parse(word)
 	case t.Idle == 0 && key == "idle":
 		t.Idle, err = time.ParseDuration(value)
 	default:

@@ -4,8 +4,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // grammar is the text form of a fault.
@@ -31,13 +29,13 @@ func (f Fault) String() string {
 	add(f.Start != 0 || f.Duration != 0, f.Start.String())
 	add(f.Duration != 0, "+"+f.Duration.String())
 	words = append(words, string(f.Effect), targetName(f.Target))
-	add(f.Amount != 0, faulttable.Describe(f.Effect).Format(f.Amount))
+	add(f.Amount != 0, f.Effect.Info().format(f.Amount))
 	add(f.Class != "", string(f.Class))
 	add(f.Op != "", "op="+url.QueryEscape(f.Op))
 	add(f.Moment != "", string(f.Moment))
 	add(f.Nth != 0, "nth="+strconv.Itoa(f.Nth))
 	add(f.Every, "every")
-	add(f.Chance != 0, faulttable.Percent(f.Chance))
+	add(f.Chance != 0, PerMille.Format(f.Chance))
 	add(f.Idle != 0, "idle="+f.Idle.String())
 	return strings.Join(words, " ")
 }

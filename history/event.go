@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -165,7 +164,7 @@ func (e *Event) Validate() error {
 		return fmt.Errorf("%v without a grant", e.Op)
 	case e.Grant != 0 && !needsGrant && e.Op != OpCrash:
 		return fmt.Errorf("%v %v with grant %d: grant must not be set", e.Op, e.Phase, e.Grant)
-	case e.Op == OpFault && (e.Fault == nil || faulttable.Describe(e.Fault.Effect).Name == ""):
+	case e.Op == OpFault && (e.Fault == nil || e.Fault.Effect.Validate() != nil):
 		return errors.New("fault is missing")
 	case e.Op == OpFault && e.Client != max(0, e.Fault.Target):
 		return fmt.Errorf("client %d is not the target of the fault %q", e.Client, e.Fault)

@@ -41,12 +41,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend/linked"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/locktest/subject"
@@ -154,7 +153,7 @@ func (c *config) subtests(subject subjects.Subject) []string {
 		names = slices.Insert(names, 0, probeSubtest)
 	}
 	if c.backend == nil {
-		for _, g := range faulttable.Groups() {
+		for _, g := range fault.Groups() {
 			names = append(names, string(g))
 		}
 	}
@@ -208,7 +207,7 @@ func (c *config) newCampaign(subject subjects.Subject, faults string) (campaign 
 		base = base.WithLongHolds()
 	}
 	if len(base.Plan) > 0 {
-		base.Kinds, campaign.FixedPlan = faultplan.EffectsOf(base.Plan), true
+		base.Kinds, campaign.FixedPlan = base.Plan.Effects(), true
 	}
 	campaign.Base = base
 	campaign.First, campaign.Seeds, campaign.Budget = c.seedRange(defaultSeeds)

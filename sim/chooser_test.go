@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/sim"
 )
 
 var (
-	_ faultplan.Chooser = (*sim.Random)(nil)
+	_ fault.Chooser = (*sim.Random)(nil)
 )
 
 func draws(c *sim.Random, stream string, n uint64, times int) []uint64 {

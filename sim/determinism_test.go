@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
@@ -19,7 +18,7 @@ func allFaults(seed uint64) fault.Plan {
 		partition-requests, partition-replies, hold, disconnect, delay-request, delay-reply, lose-request, lose-reply,
 		reset-request, reset-reply, duplicate-request, error-reply, refuse, pause, suspend, crash, store-down, store-restart,
 		store-failover, stale-read, lost-write, foreign-record, remove-record, restore-record`)
-	return faultplan.Generate(sim.NewRandom(seed), faultplan.GenerateConfig{
+	return fault.Generate(sim.NewRandom(seed), fault.GenerateConfig{
 		Effects: effects, EveryEffect: true, Clients: 3, Until: 1300 * time.Millisecond, TTL: 100 * time.Millisecond, MaxClockDriftPPM: 900_000,
 	})
 }

@@ -6,9 +6,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // activeFault is a fault of the plan or of Inject, with its state. Both go through the same steps:
@@ -39,10 +36,10 @@ func Check(f fault.Fault) error {
 		return err
 	}
 	if _, ok := effects[f.Effect]; !ok {
-		return faultinfo.UnsupportedError("the simulator does not implement it")
+		return fault.UnsupportedError("the simulator does not implement it")
 	}
-	if faultinfo.OfApplication(f.Class) {
-		return faultinfo.UnsupportedError("only an application has requests of its lock and of its work")
+	if f.Class.OfApplication() {
+		return fault.UnsupportedError("only an application has requests of its lock and of its work")
 	}
 	return nil
 }
@@ -52,7 +49,7 @@ func Check(f fault.Fault) error {
 // the simulator implements and under which a lock must keep its promises, apart from a few that have
 // to be named. Each effect is returned once, in the order of [fault.Effects].
 func ParseEffects(s string) ([]fault.Effect, error) {
-	return faultplan.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(faultinfo.Forms(e)[0]) != nil }))
+	return fault.ParseEffects(s, slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return Check(e.Forms()[0]) != nil }))
 }
 
 // checkFault is like Check, for a world of that many clients.
@@ -69,7 +66,7 @@ func validatePlan(p fault.Plan, clients int) error {
 		if err := checkFault(f, clients); err != nil {
 			return fmt.Errorf("sim: Plan[%d] (%s): %w", i, f, err)
 		}
-		if f.Duration == 0 && faultinfo.Span(f) == faulttable.Lasting {
+		if f.Duration == 0 && f.Span() == fault.Lasting {
 			return fmt.Errorf("sim: Plan[%d] (%s) has no Duration", i, f)
 		}
 	}
@@ -87,7 +84,7 @@ func (w *World) schedulePlan(plan fault.Plan) {
 	for _, f := range plan {
 		p := w.addFault(f)
 		p.start = w.scheduleFault(evFaultStart, p, f.Start)
-		if f.Nth == 0 && faultinfo.Span(f) != faulttable.Instant {
+		if f.Nth == 0 && f.Span() != fault.Instant {
 			p.end = w.scheduleFault(evFaultEnd, p, f.End())
 		}
 	}
@@ -131,11 +128,11 @@ func (w *World) Inject(f fault.Fault, fired func()) (end func() error, err error
 		return nil, err
 	}
 	if effects[f.Effect].needsVersions {
-		return nil, faultinfo.UnsupportedError("the simulated store keeps old versions only for the faults of a plan")
+		return nil, fault.UnsupportedError("the simulated store keeps old versions only for the faults of a plan")
 	}
 	ownProcess := w.current != nil && w.current.node.index == f.Target
 	if ownProcess && f.Effect == fault.Crash && !f.AtRequest() {
-		return nil, faultinfo.UnsupportedError("a task cannot crash its own process")
+		return nil, fault.UnsupportedError("a task cannot crash its own process")
 	}
 	if fired == nil {
 		fired = func() {}
@@ -225,7 +222,7 @@ func (w *World) picks(p *activeFault, c *call, at fault.Moment) bool {
 	switch {
 	case at != p.moment && at != countsAt, p.ended:
 		return false
-	case !faultinfo.Includes(p.Class, c.kind.class().ops()), p.Op != "" && p.Op != c.method():
+	case !p.Class.Includes(c.kind.class().ops()), p.Op != "" && p.Op != c.method():
 		return false
 	case p.Nth == 0:
 		return at == p.moment && (p.Every || w.perMille(w.chance, p.Chance))
@@ -265,7 +262,7 @@ func (w *World) fire(p *activeFault) {
 	switch {
 	case p.fired != nil:
 		p.fired()
-	case faultinfo.Span(p.Fault) == faulttable.Instant:
+	case p.Span() == fault.Instant:
 		w.endFault(p)
 	case p.Nth > 0:
 		p.end = w.scheduleFault(evFaultEnd, p, w.now+p.Duration)
@@ -297,7 +294,7 @@ func (w *World) endFault(p *activeFault) {
 		l := &w.nodes[p.Target].link
 		l.active = without(l.active, p)
 	}
-	if p.apply != nil && faultinfo.Span(p.Fault) != faulttable.Instant {
+	if p.apply != nil && p.Span() != fault.Instant {
 		p.apply(w, p, -1)
 	}
 	for _, ev := range p.held {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/lock"
 )
 
@@ -38,7 +37,7 @@ type byClass [classes]int64
 
 func (b *byClass) add(p *activeFault, sign int) {
 	for class := range classes {
-		if faultinfo.Includes(p.Class, class.ops()) {
+		if p.Class.Includes(class.ops()) {
 			b[class] += int64(sign) * p.Amount
 		}
 	}

@@ -11,8 +11,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/lock"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -194,12 +192,12 @@ func TestAlarmFollowsLocalClock(t *testing.T) {
 func TestHeal(t *testing.T) {
 	var plan fault.Plan
 	for _, k := range fault.Effects() {
-		f := faultinfo.Forms(k)[0]
+		f := k.Forms()[0]
 		if sim.Check(f) != nil {
 			continue
 		}
-		f.Amount = min(faulttable.Describe(k).MaxAmount, 200)
-		if faultinfo.Span(f) != faulttable.Instant {
+		f.Amount = min(k.Info().MaxAmount, 200)
+		if f.Span() != fault.Instant {
 			f.Duration = time.Hour
 		}
 		later := f

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -211,14 +211,14 @@ func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {
 	l, ok := d.world.(*world.Live)
 	if !ok {
-		return nil, nil, faultinfo.UnsupportedError("the simulator has no baseline")
+		return nil, nil, fault.UnsupportedError("the simulator has no baseline")
 	}
 	connection, err := l.Connect()
 	if err != nil {
 		return nil, nil, err
 	}
 	var swap backend.Swap
-	err = faultinfo.UnsupportedError("this backend has no baseline")
+	err = fault.UnsupportedError("this backend has no baseline")
 	if connection.Baseline != nil {
 		swap, err = connection.Baseline(d.ctx, d.NewLock())
 	}

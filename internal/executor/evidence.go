@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 )
@@ -63,7 +63,7 @@ func (r *Result) noteHits() {
 	for i := range r.Requests {
 		q := &r.Requests[i]
 		for _, x := range r.Firings {
-			byChance := x.Fault.Chance > 0 && x.Fault.Chance < faulttable.Certain
+			byChance := x.Fault.Chance > 0 && x.Fault.Chance < fault.Certain
 			if byChance && q.Fault != "" && x.At <= max(q.Sent, q.Delivered) && q.Sent <= x.Until {
 				// The log names only the last fault that hit q. So x may have hit q too, even if the log
 				// names another fault.

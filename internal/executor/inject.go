@@ -10,8 +10,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -19,7 +17,7 @@ import (
 // that request comes. The history shows when f fired and when it ended.
 //
 // The fault lasts until the caller calls the returned function "end". Further calls of "end" do
-// nothing. A fault that is over as soon as it has fired (see faultinfo.Instant) ends by itself.
+// nothing. A fault that is over as soon as it has fired (see fault.Fault.EndsAtOnce) ends by itself.
 //
 // The function "fired" is called when the fault fires. It may be nil, and must not block.
 //
@@ -44,7 +42,7 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 		d.firings = append(d.firings, sim.Firing{Fault: f, At: d.Now(), Until: world.Forever})
 		d.Note(faultEvent(&f, history.Invoke))
 		d.faults.Unlock()
-		if faultinfo.Instant(f) {
+		if f.EndsAtOnce() {
 			ended()
 		}
 		if fired != nil {
@@ -130,9 +128,9 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 		// the client at once that something was lost.
 		//
 		// The variable "lost" recognizes such a fault by two facts. It has no duration of its own
-		// (faultinfo.Span). Yet it is not over once it has fired (faultinfo.Instant), because the
+		// (fault.Fault.Span). Yet it is not over once it has fired (fault.Fault.EndsAtOnce), because the
 		// client goes on waiting.
-		if lost := faultinfo.Span(f) == faulttable.Instant && !faultinfo.Instant(f); lost && world.External(d.subject) {
+		if lost := f.Span() == fault.Instant && !f.EndsAtOnce(); lost && world.External(d.subject) {
 			until = deadline
 		}
 	}

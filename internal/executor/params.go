@@ -12,9 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 	"github.com/lockproof/lockproof/sim"
@@ -74,7 +71,7 @@ func (r *Result) allowForFaults() {
 	p := &r.Params
 	for _, x := range r.Firings {
 		p.HealAt = max(p.HealAt, x.Until)
-		p.StoreContractBroken = p.StoreContractBroken || faultinfo.Impact(x.Fault) == faulttable.BreaksContract
+		p.StoreContractBroken = p.StoreContractBroken || x.Fault.Impact() == fault.BreaksContract
 		switch x.Fault.Effect {
 		case fault.Pause:
 			p.Paused = append(p.Paused, history.Interval{Client: x.Fault.Target, From: x.At, To: x.Until})
@@ -258,7 +255,7 @@ func (r *Result) dropUncheckable() {
 	// the faults under which even a correct lock may have overlaps. Some of those faults, such as a
 	// stale read, do not damage the data. With one of them in the plan, an overlap may come at any
 	// time.
-	if p.Recovery > 0 && slices.ContainsFunc(faultplan.Uncovered(s.Plan, s.MaxClockDriftPPM), outsideRecovery) {
+	if p.Recovery > 0 && slices.ContainsFunc(s.Plan.Uncovered(s.MaxClockDriftPPM), outsideRecovery) {
 		p.Recovery = 0
 		r.Unchecked[verdict.Recovery] = "stale reads or faulty clocks may cause an overlap at any time"
 	}

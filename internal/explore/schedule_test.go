@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/subjects/program"
 	"github.com/lockproof/lockproof/internal/workload/leader"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -297,7 +296,7 @@ func TestFaultThatARetryCannotInjectCostsOneProbe(t *testing.T) {
 		first.Outcome.Status = executor.ProbeUnknown
 		err := e.record(x, first, nil)
 		for err == nil && x.job != nil {
-			err = e.record(x, nil, faultinfo.UnsupportedError("no clock"))
+			err = e.record(x, nil, fault.UnsupportedError("no clock"))
 		}
 		s := e.summarize()
 		if got, _ := s.Verdict(); err != nil || got != want || want == verdict.OK && len(e.NotTested) != 1 {

@@ -3,18 +3,18 @@ package live
 import (
 	"sync"
 
-	"github.com/lockproof/lockproof/internal/faultplan"
+	"github.com/lockproof/lockproof/fault"
 )
 
-// SyncChooser makes a faultplan.Chooser safe for concurrent use. All users of one Chooser must share
+// SyncChooser makes a fault.Chooser safe for concurrent use. All users of one Chooser must share
 // one SyncChooser.
 type SyncChooser struct {
 	mu      sync.Mutex
-	chooser faultplan.Chooser
+	chooser fault.Chooser
 }
 
 // NewSyncChooser wraps chooser, which must no longer be used directly.
-func NewSyncChooser(chooser faultplan.Chooser) *SyncChooser { return &SyncChooser{chooser: chooser} }
+func NewSyncChooser(chooser fault.Chooser) *SyncChooser { return &SyncChooser{chooser: chooser} }
 
 // Choose returns a number in [0, n). If n is 0 or 1 it returns 0 without drawing.
 func (c *SyncChooser) Choose(stream string, n uint64) uint64 {

@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -168,7 +167,7 @@ func TestInjectNetworkFaults(t *testing.T) {
 func TestCheckRefusesWhatTargetsLack(t *testing.T) {
 	bare := Targets{Clients: make([]Client, 1)}
 	for _, e := range fault.Effects() {
-		for _, f := range faultinfo.Forms(e) {
+		for _, f := range e.Forms() {
 			if _, err := bare.Inject(f, func() { t.Errorf("%s fired", f) }); !errors.Is(err, errors.ErrUnsupported) {
 				t.Errorf("%s: %v", f, err)
 			}

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 )
 
 // Check returns why f cannot be injected into a run that lacks these parts, or nil. It serves to select faults
@@ -15,15 +14,15 @@ func (l Lacks) Check(f fault.Fault) error {
 	e, ok := effects[f.Effect]
 	switch {
 	case !ok:
-		return faultinfo.UnsupportedError("only the simulator can do that")
+		return fault.UnsupportedError("only the simulator can do that")
 	case f.Effect == fault.LostWrite && f.Amount != 0:
-		return faultinfo.UnsupportedError("only the simulator can take back earlier writes")
+		return fault.UnsupportedError("only the simulator can take back earlier writes")
 	case f.AtRequest() && l[RequestLog]:
-		return faultinfo.UnsupportedError("it needs " + RequestLog)
+		return fault.UnsupportedError("it needs " + RequestLog)
 	case l[e.needs]:
-		return faultinfo.UnsupportedError("it needs " + e.needs)
+		return fault.UnsupportedError("it needs " + e.needs)
 	case f.Effect == fault.HalfOpen && !showsKeepalive():
-		return faultinfo.UnsupportedError("it needs a host that shows which sockets have TCP keepalive, as Linux does")
+		return fault.UnsupportedError("it needs a host that shows which sockets have TCP keepalive, as Linux does")
 	}
 	return nil
 }
@@ -42,11 +41,11 @@ func (t Targets) Check(f fault.Fault) error {
 			return err
 		}
 		known := c.storeLogs()
-		if faultinfo.OfApplication(f.Class) {
+		if f.Class.OfApplication() {
 			known = t.Classify != nil
 		}
 		if f.Class != fault.AllRequests && (!known || !f.AtRequest()) {
-			return faultinfo.UnsupportedError(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
+			return fault.UnsupportedError(fmt.Sprintf("the class %q cannot be told from other requests here", f.Class))
 		}
 	}
 	if f.Effect == fault.StoreClock { // only an attempt shows whether this host can; it keeps the offset
@@ -130,7 +129,7 @@ func (in *injection) end() error {
 	for _, f := range in.atEnd {
 		f()
 	}
-	if in.hasFired && in.apply != nil && !faultinfo.Instant(in.Fault) {
+	if in.hasFired && in.apply != nil && !in.EndsAtOnce() {
 		in.err = errors.Join(in.err, in.apply(in.targets, in.Fault, -1))
 	}
 	if in.err != nil {

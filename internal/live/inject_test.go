@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -143,7 +142,7 @@ type injected struct {
 
 func inject(t *testing.T, targets Targets, k fault.Effect, s fault.Trigger) injected {
 	t.Helper()
-	if faulttable.Describe(k).OnMessage() {
+	if k.Info().OnMessage() {
 		s.Moment = ""
 	}
 	in := injected{t: t, fired: make(chan struct{})}

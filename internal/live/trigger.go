@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/wire"
 )
 
@@ -86,10 +84,10 @@ func (in *injection) matches(t *tap, id wire.ID) bool {
 	switch r := t.log.Get(id); {
 	case r.Client != t.client, r.Background, in.Op != "" && r.Op != in.Op:
 		return false
-	case faultinfo.OfApplication(in.Class):
+	case in.Class.OfApplication():
 		return in.targets.Classify(r) == in.Class
 	default:
-		return faultinfo.Includes(in.Class, classOf(r.Op))
+		return in.Class.Includes(classOf(r.Op))
 	}
 }
 
@@ -103,7 +101,7 @@ func (in *injection) fire() {
 	begin := func() { in.err = in.apply(in.targets, in.Fault, +1) }
 	switch {
 	case in.apply == nil:
-	case in.AtRequest() && faultinfo.Impact(in.Fault) == faulttable.Kills: // that may wait for the call at which it fires
+	case in.AtRequest() && in.Impact() == fault.Kills: // that may wait for the call at which it fires
 		in.killing.Go(begin)
 	default:
 		begin()

@@ -17,7 +17,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/linearizability"
 )
@@ -177,7 +176,7 @@ func (g historyGenerator) event(h history.Events, ops []history.Op) history.Even
 		e.Claims = pick(g, false, true)
 		e.Acknowledges = !e.Claims
 	case e.Op == history.OpFault && e.Fault == nil:
-		e.Fault = new(pick(g, faultinfo.Forms(pick(g, fault.Effects()...))...))
+		e.Fault = new(pick(g, pick(g, fault.Effects()...).Forms()...))
 		e.Client = max(0, e.Fault.Target)
 	}
 	if e.Validate() != nil {

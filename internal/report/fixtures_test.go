@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/linearizability"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
@@ -71,7 +70,7 @@ func (s *historyBuilder) release(ms int64, client int, grant int64, token uint64
 
 func testScenario(plan fault.Plan) scenario.Scenario {
 	s := scenario.Scenario{Subject: "reference", Clients: 3, Seed: 42, Plan: plan,
-		Duration: scenario.Duration(40 * time.Second), Kinds: faultplan.EffectsOf(plan)}
+		Duration: scenario.Duration(40 * time.Second), Kinds: plan.Effects()}
 	return s.WithDefaults()
 }
 

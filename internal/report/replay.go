@@ -8,8 +8,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -60,10 +58,10 @@ func faultsFlag(kinds []fault.Effect, backend string) string {
 	var words []string
 	rest := slices.Compact(slices.Sorted(slices.Values(kinds)))
 	missing := func(k fault.Effect) bool { return !slices.Contains(rest, k) }
-	for _, group := range append([]faulttable.Group{"all"}, faulttable.Groups()...) {
+	for _, group := range append([]fault.Group{"all"}, fault.Groups()...) {
 		members, _ := sim.ParseEffects(string(group))
 		if backend != scenario.BackendSim {
-			members, _ = faultplan.ParseEffects(string(group), fault.Effects())
+			members, _ = fault.ParseEffects(string(group), fault.Effects())
 		}
 		if len(members) > 0 && !slices.ContainsFunc(members, missing) {
 			words = append(words, string(group))

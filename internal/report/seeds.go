@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/finding"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/verdictops"
@@ -126,12 +125,12 @@ func seedWarnings(s *search.Summary) (all []string) {
 		}
 		all = append(all, "Store contract broken: a fault made the store break its contract. "+blame)
 	}
-	if beyond := faultplan.Uncovered(s.Base.Plan, s.Base.MaxClockDriftPPM); len(beyond) > 0 && isOneRun(s) {
+	if beyond := s.Base.Plan.Uncovered(s.Base.MaxClockDriftPPM); len(beyond) > 0 && isOneRun(s) {
 		promised := "nothing"
 		if s.Sample.Params.Promises.Recovery > 0 {
 			promised = "only recovery"
 		}
-		all = append(all, "Beyond the promise: the lock promises "+promised+" under "+joinWords(faultplan.EffectsOf(beyond))+" as strong as this.")
+		all = append(all, "Beyond the promise: the lock promises "+promised+" under "+joinWords(beyond.Effects())+" as strong as this.")
 	}
 	if c := s.Counters; 2*c.Stalled > c.Virtual {
 		all = append(all, fmt.Sprintf("Host overloaded: it was stalled for %s of %s. Stalls do not count against a lock, "+

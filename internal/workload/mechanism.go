@@ -7,8 +7,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/linearizability/verdict"
 )
 
@@ -82,15 +80,15 @@ func TriggerOf(f fault.Fault, r script.Reaction) Trigger {
 	case script.Overlaps:
 		return LateCall
 	}
-	return cmp.Or(map[faulttable.Impact]Trigger{
-		faulttable.Delays:         LateCall,
-		faulttable.Pauses:         LateCall,
-		faulttable.Cuts:           InterruptedCall,
-		faulttable.Kills:          InterruptedCall,
-		faulttable.Skews:          ClockSkew,
-		faulttable.Outage:         ServerDown,
-		faulttable.BreaksContract: ServerBroken,
-	}[faultinfo.Impact(f)], NoFault)
+	return cmp.Or(map[fault.Impact]Trigger{
+		fault.Delays:         LateCall,
+		fault.Pauses:         LateCall,
+		fault.Cuts:           InterruptedCall,
+		fault.Kills:          InterruptedCall,
+		fault.Skews:          ClockSkew,
+		fault.Outage:         ServerDown,
+		fault.BreaksContract: ServerBroken,
+	}[f.Impact()], NoFault)
 }
 
 // Kind returns m as the kind of a finding, such as "release/late/two-holders".
@@ -131,7 +129,7 @@ func ByContract(r *executor.Result, s verdict.Symptom) (m Mechanism, ok bool) {
 		m.Trigger = undeclaredTrigger(s.Declare)
 	case !excusable:
 		return Mechanism{}, false
-	case faultinfo.Impact(f) == faulttable.BreaksContract:
+	case f.Impact() == fault.BreaksContract:
 		m.Call = ServerCall
 		m.Trigger = Trigger(f.Effect)
 	}

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Select restricts the plan to the probes that the names in e.Only select. It marks all other probes
@@ -91,7 +91,7 @@ func CheckName(name string, possible []script.Probe, subjects string) error {
 		names = append(names, renumber(p).Name(), p.Point.Step, p.FaultName(), string(p.Reaction), path.Join(p.FaultName(), string(p.Reaction)))
 	}
 	hint := ""
-	if near := faulttable.Nearest(name, names); near != "" {
+	if near := fault.Nearest(name, names); near != "" {
 		hint = fmt.Sprintf("\ndid you mean %q?", near)
 	}
 	return fmt.Errorf("%q selects no probe of %s%s", name, subjects, hint)

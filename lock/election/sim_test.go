@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/slow"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/lock"
@@ -197,7 +196,7 @@ func simulate(t *testing.T, seed uint64, p behavior) *simulation {
 		kinds = nil
 	}
 	r := sim.NewRandom(seed)
-	plan := faultplan.Generate(r, faultplan.GenerateConfig{Effects: kinds, Clients: nodes, Until: faultsEnd, TTL: ttl, MaxClockDriftPPM: 10_000})
+	plan := fault.Generate(r, fault.GenerateConfig{Effects: kinds, Clients: nodes, Until: faultsEnd, TTL: ttl, MaxClockDriftPPM: 10_000})
 	cfg := sim.Config{Chooser: r, Plan: plan, Clients: nodes, Store: sim.StoreConfig{
 		Watch: r.Choose("watch", 2) == 0, ConflictReturnsCurrent: r.Choose("current", 2) == 0,
 	}}

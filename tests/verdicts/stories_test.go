@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/explore"
 	"github.com/lockproof/lockproof/internal/explore/finding"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/historytest"
 	"github.com/lockproof/lockproof/internal/report/story"
 	"github.com/lockproof/lockproof/linearizability"
@@ -66,7 +65,7 @@ func TestTitlesNameNoLaterFault(t *testing.T) {
 				fires := history.Event{At: int64(f.Symptom.At + 1), Op: history.OpFault, Phase: history.Invoke, Fault: &late}
 				r.History = historytest.Sort(append(slices.Clone(recorded), fires))
 				r.Scenario.Probe = &script.Probe{Script: "A.acquire", Fault: late, Profile: *r.Params.Profile}
-				if title := explore.Findings(r)[i].Title; strings.Contains(strings.ToLower(title), faultinfo.Noun(late)) {
+				if title := explore.Findings(r)[i].Title; strings.Contains(strings.ToLower(title), late.Effect.Noun()) {
 					t.Errorf("%s: %s", title, f.Symptom.Detail)
 				}
 			}

@@ -86,15 +86,12 @@ var clockReaders = map[string]string{
 }
 
 // deterministic lists the trees whose code must behave the same in every run.
-var deterministic = []string{
-	"lock", "sim", "fault",
-	"internal/wire/simlog", "internal/faulttable", "internal/faultinfo", "internal/faultplan",
-}
+var deterministic = []string{"lock", "sim", "fault", "internal/wire/simlog"}
 
 // packageVariables lists the allowed package-level variables other than errors.
 var packageVariables = map[string]string{
 	"sim.ended":         "a cancelled context never changes",
-	"faulttable.table":  "what each kind of fault is; never written",
+	"fault.table":       "what each kind of fault is; never written",
 	"lock.processStart": "anchors the monotonic clock, once",
 	"lock.processWatch": "part of SystemRuntime, which no simulated run uses; a suspend affects the whole process",
 	"lock.knownFields":  "a table that is never written",

@@ -33,11 +33,7 @@ var layers = []layer{
 	{dir: "internal/servers/connect", only: []string{"lock", "backends", "internal"}, external: true},
 	{dir: "adapters", only: []string{}},
 	{dir: "adapters/libraries", only: []string{}, external: true},
-	{dir: "fault/drift", only: []string{}},
-	{dir: "internal/faulttable", only: []string{}},
-	{dir: "fault", only: []string{"internal/faulttable"}},
-	{dir: "internal/faultinfo", only: []string{"fault"}},
-	{dir: "internal/faultplan", only: []string{"fault"}},
+	{dir: "fault", only: []string{}},
 	{dir: "internal/wire", only: []string{"internal", "fault"}, external: true},
 	{dir: "history", only: []string{"fault", "internal"}},
 	{dir: "internal/worklog", only: []string{"history"}},
@@ -96,7 +92,6 @@ func layerOf(dir string) int {
 // companions lists, for a public package, the internal packages that have the operations on its types
 // which users do not need.
 var companions = map[string][]string{
-	"fault":           {"internal/faulttable", "internal/faultinfo", "internal/faultplan"},
 	"history":         {"internal/worklog"},
 	"linearizability": {"internal/verdictops", "internal/symptomtext"},
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/servers/local"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
@@ -67,7 +66,7 @@ func shortCampaign(t *testing.T, subject string, seeds int) search.Campaign {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return sim.Check(faultinfo.Forms(e)[0]) != nil })
+	kinds := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return sim.Check(e.Forms()[0]) != nil })
 	base := scenario.Scenario{Subject: subject, Backend: scenario.BackendSim, Kinds: kinds, Duration: scenario.Duration(10 * time.Second)}
 	base = base.WithDefaults()
 	base.Workload.Crowd, base.Workload.Uneven = 0, 0 // they take long to simulate, and do not matter to the queue

@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/workload/bench"
@@ -156,9 +155,9 @@ func (f *faultFlags) register(fl *pflag.FlagSet, effects ...fault.Effect) {
 	*f = make(faultFlags, len(effects))
 	for i, e := range effects {
 		listVar(fl, &(*f)[i], func(text string) (fault.Fault, error) {
-			unit := faulttable.Describe(e).Unit
+			unit := e.Info().Unit
 			size, err := unit.Parse(text)
-			if unit == faulttable.NoUnit {
+			if unit == fault.NoUnit {
 				return fault.Fault{Effect: e, Duration: time.Duration(size)}, err
 			}
 			return fault.Fault{Effect: e, Amount: size}, err

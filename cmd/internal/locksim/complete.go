@@ -11,7 +11,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 )
@@ -27,7 +26,7 @@ func registerCompletions(cmd *cobra.Command) {
 		locks = append(locks, l.Name)
 	}
 	faults := []string{"all", "none"}
-	for _, g := range faulttable.Groups() {
+	for _, g := range fault.Groups() {
 		faults = append(faults, string(g))
 	}
 	for _, e := range fault.Effects() {

@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/libraries"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -125,7 +123,7 @@ func listFaults() string {
 	t := table{{"kind", "description", "in all", "sim", "live", "processes"}}
 	inProcess := live.Lacks{live.OwnProcess: true, live.Signals: true}
 	for _, k := range fault.Effects() {
-		d, f := faulttable.Describe(k), faultinfo.Forms(k)[0]
+		d, f := k.Info(), k.Forms()[0]
 		t.add(string(k), d.Summary, yesOrDash(d.InAll()),
 			yesOrDash(sim.Check(f) == nil), yesOrDash(inProcess.Check(f) == nil), yesOrDash(live.Lacks{}.Check(f) == nil))
 	}

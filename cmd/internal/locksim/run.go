@@ -22,7 +22,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
 	"github.com/lockproof/lockproof/internal/explore/search"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/redact"
 	"github.com/lockproof/lockproof/internal/report"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -241,7 +240,7 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 	}
 	var rate int64
 	if f.clockRate != "" {
-		if rate, err = faulttable.ParseRate(f.clockRate); err != nil {
+		if rate, err = fault.PartsPerMillion.Parse(f.clockRate); err != nil {
 			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate: %w", err)
 		}
 		if rate == 0 {
@@ -251,7 +250,7 @@ func (f *runFlags) base(backend, faults string) (scenario.Scenario, int64, error
 			return scenario.Scenario{}, 0, fmt.Errorf("--clock-rate %s needs clock-rate among --faults, which are %s", f.clockRate, faults)
 		}
 	}
-	drift, err := faulttable.ParseRate(f.drift)
+	drift, err := fault.PartsPerMillion.Parse(f.drift)
 	if err != nil {
 		return scenario.Scenario{}, 0, fmt.Errorf("--max-clock-drift: %w", err)
 	}
@@ -334,8 +333,8 @@ func (f *runFlags) budgetScenarios(s scenario.Scenario, rate int64) []scenario.S
 		return scenarios
 	}
 	var groups [][]fault.Effect
-	for _, g := range faulttable.Groups() {
-		members := slices.DeleteFunc(slices.Clone(s.Kinds), func(e fault.Effect) bool { return faulttable.Describe(e).Group != g })
+	for _, g := range fault.Groups() {
+		members := slices.DeleteFunc(slices.Clone(s.Kinds), func(e fault.Effect) bool { return e.Info().Group != g })
 		if len(members) > 0 {
 			groups = append(groups, members)
 		}

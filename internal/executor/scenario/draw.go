@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
 )
@@ -58,7 +56,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	s = s.WithVariant(subject)
 
 	// Draw the plan: a series of outages for some seeds, and random faults for the others.
-	g := faultplan.GenerateConfig{
+	g := fault.GenerateConfig{
 		Effects:          s.Kinds,
 		Clients:          s.Clients,
 		Until:            s.Duration.D(),
@@ -75,7 +73,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	// run needs such a proxy anyway. Its other faults, such as a crash, may then begin at a request
 	// too.
 	g.AtTimesOnly = !Simulated(s.Backend) &&
-		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return faulttable.Describe(e).OnMessage() })
+		!slices.ContainsFunc(s.Kinds, func(e fault.Effect) bool { return e.Info().OnMessage() })
 	if len(s.Kinds) == 0 {
 		s.Plan = nil
 		return s.withPrologue(), nil
@@ -85,7 +83,7 @@ func (s Scenario) Draw(subject subjects.Subject, seed uint64, ratePPM int64) (Sc
 	}
 	s.Plan = s.drawOutages(s.Promises(subject))
 	if s.Plan == nil {
-		s.Plan = faultplan.Generate(sim.NewRandom(seed), g)
+		s.Plan = fault.Generate(sim.NewRandom(seed), g)
 	}
 	return s.withPrologue(), nil
 }

@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
@@ -27,7 +25,7 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 			continue
 		}
 		// sim.Check takes a fault and not a kind of fault, so pass it an example of the kind.
-		err := sim.Check(faultinfo.Forms(e)[0])
+		err := sim.Check(e.Forms()[0])
 		if !Simulated(s.Backend) {
 			err = LiveFaultError(e, subject)
 		}
@@ -42,7 +40,7 @@ func (s Scenario) validateFaults(subject subjects.Subject) error {
 // clients of the subject. Otherwise it returns an error that gives the reason.
 func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 	if e == fault.LostWrite || e == fault.StoreClock || e == fault.HalfOpen {
-		return faultinfo.UnsupportedError("on a real server, only a probe can do that")
+		return fault.UnsupportedError("on a real server, only a probe can do that")
 	}
 	inProcess := subject.Program == nil
 	// Some faults need something that not every run has, such as a clock that can be changed. Each
@@ -62,7 +60,7 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 		// The faults that send a signal apply only to applications, and an application never has a
 		// random run.
 		live.Signals: true,
-	}.Check(faultinfo.Forms(e)[0])
+	}.Check(e.Forms()[0])
 	if err != nil || inProcess {
 		return err
 	}
@@ -74,7 +72,7 @@ func LiveFaultError(e fault.Effect, subject subjects.Subject) error {
 // that changes the program's clock on request, and declares so with protocol.CanSetClock.
 func ProgramFaultError(k fault.Effect, p *subjects.Program) error {
 	switch wall := k == fault.ClockOffset || k == fault.ClockJump; {
-	case faulttable.Describe(k).Group != faulttable.Clock || slices.Contains(p.Can, protocol.CanSetClock):
+	case k.Info().Group != fault.ClockGroup || slices.Contains(p.Can, protocol.CanSetClock):
 		return nil
 	case wall && p.SetsWallClock():
 		// An offset or a jump changes only the wall clock. For that, the weaker capability

@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/sim"
 )
 
@@ -58,7 +57,7 @@ func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 
 // nearly draws a duration between three quarters of d and d from the named stream, and rounds it
 // down to whole microseconds.
-func nearly(r faultplan.Chooser, stream string, d time.Duration) time.Duration {
+func nearly(r fault.Chooser, stream string, d time.Duration) time.Duration {
 	return (d - time.Duration(r.Choose(stream, uint64(d/4)+1))).Truncate(time.Microsecond)
 }
 

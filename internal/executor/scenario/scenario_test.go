@@ -15,7 +15,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/fixture"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/subjects/reference"
 	"github.com/lockproof/lockproof/internal/subjects/registry"
 	"github.com/lockproof/lockproof/internal/workload/random"
@@ -41,7 +40,7 @@ func anyScenario(t *rapid.T) scenario.Scenario {
 			HoldMax: between("hold", 1, scenario.MaxDuration), ThinkMax: between("think", 1, scenario.MaxDuration), EffectEvery: between("effect", 1, scenario.MaxDuration),
 			Try: permille("try"), GiveUp: permille("give up"), Abandon: permille("abandon"), Die: permille("die"),
 		},
-		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Effects()).Filter(func(k fault.Effect) bool { return sim.Check(faultinfo.Forms(k)[0]) == nil }), 0, 5, rapid.ID[fault.Effect]).Draw(t, "kinds"),
+		Kinds: rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Effects()).Filter(func(k fault.Effect) bool { return sim.Check(k.Forms()[0]) == nil }), 0, 5, rapid.ID[fault.Effect]).Draw(t, "kinds"),
 	}
 	s, err := s.Draw(subject, s.Seed, 0)
 	if err != nil {

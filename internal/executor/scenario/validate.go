@@ -13,8 +13,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultplan"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 )
 
@@ -56,11 +54,11 @@ func (s Scenario) Validate() error {
 		return err
 	}
 	for _, k := range s.Kinds {
-		if faulttable.Describe(k).Name == "" {
+		if k.Validate() != nil {
 			return fmt.Errorf("kinds: unknown fault %q; available: %v", k, fault.Effects())
 		}
 	}
-	return faultplan.Validate(s.Plan, faultplan.Limits{Clients: s.Clients, End: s.HealAt()})
+	return s.Plan.Validate(fault.Limits{Clients: s.Clients, End: s.HealAt()})
 }
 
 // validateTimes checks the lengths of the phases, and the scenario's own lease settings, such as

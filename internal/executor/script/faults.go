@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -169,26 +168,26 @@ func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fau
 // comes first. Then come the faults that hit one message, the network, the process, the clock and
 // the store, in that order. If several probes find the same bug, a report shows the probe whose
 // effect comes first.
-func probedEffects() (all []faulttable.Info) {
+func probedEffects() (all []fault.Info) {
 	for _, e := range fault.Effects() {
 		if !slices.Contains(unprobed, e) {
-			all = append(all, faulttable.Describe(e))
+			all = append(all, e.Info())
 		}
 	}
-	rank := func(i faulttable.Info) int {
-		if i.Impact == faulttable.Kills {
+	rank := func(i fault.Info) int {
+		if i.Impact == fault.Kills {
 			return -1
 		}
-		return slices.Index([]faulttable.Group{faulttable.Message, faulttable.Network, faulttable.Process, faulttable.Clock, faulttable.StoreSide}, i.Group)
+		return slices.Index([]fault.Group{fault.MessageGroup, fault.NetworkGroup, fault.ProcessGroup, fault.ClockGroup, fault.StoreGroup}, i.Group)
 	}
-	slices.SortStableFunc(all, func(a, b faulttable.Info) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(all, func(a, b fault.Info) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
 }
 
 // reactions returns the reactions with which an effect is probed at the requests of s, or at the
 // start of s if atRequest is false. The result is empty if the effect is not probed there.
-func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
-	effect := fault.Effect(info.Name)
+func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
+	effect := info.Effect
 	requests := inCalls
 	if s.Call == Renewing {
 		requests = inRenewals
@@ -198,7 +197,7 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 		return inAcquires[effect]
 	case atRequest && requests[effect] != nil:
 		return requests[effect]
-	case atRequest && (info.OnMessage() || info.Moments != nil):
+	case atRequest && (info.OnMessage() || info.ByMoment):
 		// The effect can fire at a request, and the tables have no entry for it.
 		return []Reaction{Stays}
 	case atRequest || info.OnMessage():
@@ -217,8 +216,8 @@ func (s Step) reactions(info faulttable.Info, atRequest bool) []Reaction {
 // A fault such as a pause or a partition can fire at several moments of a request, for example just
 // after the request is sent, or after the store has applied it. For such a fault, aim also chooses
 // the moment.
-func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
-	f := fault.Fault{Effect: fault.Effect(info.Name), Target: Victim, Trigger: at}
+func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
+	f := fault.Fault{Effect: info.Effect, Target: Victim, Trigger: at}
 	switch {
 	case info.OnStore():
 		f.Target = fault.Store
@@ -239,16 +238,16 @@ func aim(info faulttable.Info, at fault.Trigger, r Reaction) fault.Fault {
 
 // amounts returns the sizes in which an effect is probed with the reaction r, as values of
 // fault.Fault.Amount. An effect that needs no amount is probed once, with 0.
-func amounts(info faulttable.Info, r Reaction, period time.Duration) []int64 {
+func amounts(info fault.Info, r Reaction, period time.Duration) []int64 {
 	switch {
-	case fault.Effect(info.Name) == fault.ClockOffset:
+	case info.Effect == fault.ClockOffset:
 		shift := int64(timing.LibraryClockShift(period))
 		return []int64{shift, -shift}
 	case info.MinAmount == 0:
 		return []int64{0}
-	case fault.Effect(info.Name) == fault.ReplicaLag && r == Retries:
+	case info.Effect == fault.ReplicaLag && r == Retries:
 		return []int64{min(int64(timing.LagBeforeRetry(period)), info.MaxAmount)}
-	case info.Unit == faulttable.Nanoseconds:
+	case info.Unit == fault.Nanoseconds:
 		return []int64{min(int64(timing.StoreShift(period)), info.MaxAmount)}
 	}
 	return []int64{info.MaxAmount / 2}

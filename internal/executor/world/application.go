@@ -9,8 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -115,10 +113,10 @@ func (p *programState) checkReplica(f fault.Fault) error {
 	defer p.mu.Unlock()
 	switch {
 	case f.Effect == fault.KillMain && runtime.GOOS != "linux":
-		return faultinfo.UnsupportedError("the children of a program can be tracked only on Linux")
+		return fault.UnsupportedError("the children of a program can be tracked only on Linux")
 	case f.Effect == fault.ClockRate:
-		return faultinfo.UnsupportedError("only the wall clock of an application can be set")
-	case faultinfo.Impact(f) == faulttable.Skews && p.wall != nil:
+		return fault.UnsupportedError("only the wall clock of an application can be set")
+	case f.Impact() == fault.Skews && p.wall != nil:
 		return p.wall.Err()
 	}
 	return nil

@@ -10,8 +10,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/live/trace"
 	"github.com/lockproof/lockproof/internal/subjects"
@@ -31,13 +29,13 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
 		// The method Check takes a fault and not a kind of fault, so pass it an example of the kind.
-		return lacks.Check(faultinfo.Forms(kind)[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
+		return lacks.Check(kind.Forms()[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
-	kinds, err = faultplan.ParseEffects(faults, injectable)
+	kinds, err = fault.ParseEffects(faults, injectable)
 	if err != nil {
 		return nil, nil, err
 	}
-	meant, err := faultplan.ParseEffects(faults, fault.Effects())
+	meant, err := fault.ParseEffects(faults, fault.Effects())
 	return kinds, slices.DeleteFunc(meant, func(kind fault.Effect) bool { return slices.Contains(kinds, kind) }), err
 }
 
@@ -45,7 +43,7 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 // something that a fault needs, such as a proxy or a server that can be restarted. Lacks does not
 // open the backend, so a fault that seems possible here may still be refused later.
 func Lacks(k backend.Kind, subject subjects.Subject) (live.Lacks, error) {
-	listed, err := faultplan.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
+	listed, err := fault.ParseEffects(cmp.Or(k.Faults, backend.LibraryFaults), fault.Effects())
 	// k.Faults includes Partition only if the backend has a network. Without a network there is no
 	// proxy, and the clients reach the backend directly.
 	direct := !slices.Contains(listed, fault.Partition)

@@ -7,7 +7,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -29,7 +28,7 @@ func TestAllFaultsAreInjectedOrNamed(t *testing.T) {
 			t.Errorf("%s: injects %v, omits %v: %v", name, kinds, omitted, err)
 		}
 		for _, k := range fault.Effects() {
-			if listed := slices.Contains(kinds, k) != slices.Contains(omitted, k); listed != faulttable.Describe(k).InAll() {
+			if listed := slices.Contains(kinds, k) != slices.Contains(omitted, k); listed != k.Info().InAll() {
 				t.Errorf("%s: %s is injected or omitted: %t", name, k, listed)
 			}
 		}

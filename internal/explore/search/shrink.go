@@ -13,7 +13,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
-	"github.com/lockproof/lockproof/internal/faultplan"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload/random"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -141,7 +140,7 @@ func shrink(ctx context.Context, subject subjects.Subject, r *executor.Result, o
 	s.Plan = nil
 	if !tryFresh(s, try) {
 		s = best.Scenario
-		s.Plan = faultplan.Shrink(s.Plan, opts.planRuns, func(p fault.Plan) bool {
+		s.Plan = s.Plan.Shrink(opts.planRuns, func(p fault.Plan) bool {
 			smaller := s
 			smaller.Plan = p
 			return try(smaller)

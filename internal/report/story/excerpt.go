@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/explore/finding"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live/lastwords"
 	"github.com/lockproof/lockproof/internal/wire"
@@ -208,12 +206,12 @@ func (x *excerpt) hasFault(e *history.Event) bool {
 	involved := x.hasClient(ClientOf(e))
 	for i := range x.requests {
 		q := &x.requests[i]
-		if aimedAt(e, q) && faulttable.Describe(q.Fault).OnMessage() {
+		if aimedAt(e, q) && q.Fault.Info().OnMessage() {
 			return false
 		}
 		involved = involved || q.Client == e.Client
 	}
-	hasWords := e.Phase == history.Invoke || faultinfo.Ends(*e.Fault) != ""
+	hasWords := e.Phase == history.Invoke || e.Fault.DescribeEnd() != ""
 	return involved && hasWords && e.Fault.Effect != fault.Crash
 }
 
@@ -263,7 +261,7 @@ func (x *excerpt) eventLines() (lines []*Line) {
 // tookEffect returns when a fault began or ended. The end is recorded afterwards, when its target may have gone on.
 func (x *excerpt) tookEffect(e *history.Event, span *Span) time.Duration {
 	at := e.Time()
-	if span == nil || span.Last != e || !faulttable.Describe(e.Fault.Effect).Blocks {
+	if span == nil || span.Last != e || !e.Fault.Effect.Info().Blocks {
 		return at
 	}
 	for _, q := range x.requests {
@@ -380,11 +378,11 @@ func (x *excerpt) follow(l Line, q *wire.Request) []*Line {
 	l.At, l.Undelivered, l.Unanswered = max(q.Sent, q.Delivered), q.Delivered == 0, q.Answered == 0
 	later := l
 	later.late, later.order = true, len(x.History)
-	if q.Fault != "" && faulttable.Describe(q.Fault).OnMessage() {
+	if q.Fault != "" && q.Fault.Info().OnMessage() {
 		l.Notes = append(l.Notes, "fault: "+string(q.Fault))
 	}
 	out, back, slow := q.Delivered-q.Sent, q.Answered-q.Delivered, x.slow
-	if l.Faulted && faulttable.Describe(q.Fault).Impact == faulttable.Delays { // however briefly
+	if l.Faulted && q.Fault.Info().Impact == fault.Delays { // however briefly
 		slow = min(slow, max(out, back))
 	}
 	switch {

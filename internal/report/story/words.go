@@ -7,7 +7,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/humanize"
 )
 
@@ -55,9 +54,9 @@ func Describe(e *history.Event) string {
 	var text string
 	switch {
 	case e.Fault != nil && e.Phase == history.Invoke:
-		return "fault: " + cmp.Or(e.Detail, faultinfo.Begins(*e.Fault))
+		return "fault: " + cmp.Or(e.Detail, e.Fault.DescribeStart())
 	case e.Fault != nil:
-		return cmp.Or(e.Detail, faultinfo.Ends(*e.Fault), string(e.Fault.Effect)+" ends")
+		return cmp.Or(e.Detail, e.Fault.DescribeEnd(), string(e.Fault.Effect)+" ends")
 	case e.Op == history.OpStart, e.Op == history.OpExit:
 		return cmp.Or(e.Detail, e.Op.String()+"s")
 	case e.Claims:

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/backend"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/servers/sdk"
 	"github.com/lockproof/lockproof/internal/slow"
@@ -252,7 +251,7 @@ func loseAndRepeat(t *testing.T, c counter, targets live.Targets) {
 		end := func() error { return nil }
 		if f.effect != "" {
 			var err error
-			if end, err = targets.Inject(faultinfo.Forms(f.effect)[0], nil); err != nil {
+			if end, err = targets.Inject(f.effect.Forms()[0], nil); err != nil {
 				t.Fatal(err)
 			}
 		}

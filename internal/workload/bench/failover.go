@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/humanize"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
@@ -338,7 +337,7 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	kept := b.kept()
 	var began atomic.Int64
 	f := fault.Fault{Effect: failure, Target: holder}
-	if faulttable.Describe(failure).OnStore() {
+	if failure.Info().OnStore() {
 		f.Target = fault.Store
 	}
 	heal, err := b.inject(f, func() { began.Store(int64(b.Now())) })

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/bench/result"
 )
 
@@ -119,8 +118,8 @@ func (c conditions) orNone() conditions {
 func (c conditions) labels(p fault.Plan) (labels []result.Label) {
 	for _, e := range Conditions() {
 		if has(slices.Concat(c...), e) {
-			sizes := faulttable.Range{Unit: cmp.Or(faulttable.Describe(e).Unit, faulttable.Nanoseconds)}
-			labels = append(labels, result.Label{Key: string(e), Value: sizes.Format(int64(size(p, e)))})
+			unit := cmp.Or(e.Info().Unit, fault.Nanoseconds)
+			labels = append(labels, result.Label{Key: string(e), Value: unit.Format(int64(size(p, e)))})
 		}
 	}
 	return labels

@@ -11,8 +11,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -57,7 +55,7 @@ func (Workload) Name(r *executor.Result, s verdict.Symptom) workload.Mechanism {
 		m.Trigger = orphaned
 	case f.Effect == fault.Terminate:
 		m.Trigger = workload.CanceledCall
-	case faultinfo.Impact(f) == faulttable.Pauses:
+	case f.Impact() == fault.Pauses:
 		m.Trigger = paused
 	case p.Reaction == cutOff:
 		// Whichever reply was late, the victim is then a leader that cannot renew. A leader that never
@@ -122,13 +120,13 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	case s.Kind == verdict.Stuck && p.Point.Step == Leader && r.Outcome.StandbyTookLock:
 		return idle, "A standby got the lock, but did not keep working. " +
 			"It must work or give the lock up. If it has to warm up, let it do that first."
-	case s.Kind == verdict.Stuck && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Profile.Permanent):
+	case s.Kind == verdict.Stuck && (p.Fault.Impact() == fault.Kills || p.Profile.Permanent):
 		return idle, "The lock must expire, and a standby must keep trying. " +
 			"If a takeover only needs longer, configure a shorter lease and retry interval for the test."
 	case s.Kind == verdict.Stuck:
 		return idle, "After an error, a leader must go on with its work, and a standby must keep trying. " +
 			"A replica that cannot must exit, and not keep the lock."
-	case faultinfo.Impact(p.Fault) == faulttable.BreaksContract:
+	case p.Fault.Impact() == fault.BreaksContract:
 		return unlocked, "The server has ended a valid lease. If that is unsafe, use fencing tokens."
 	case s.Kind == verdict.StaleHolder:
 		return cause + " holds up the work beyond the lease",
@@ -140,7 +138,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	case p.Point.Step == Leader && s.Client != script.Victim && (p.Reaction == comesBack || p.Reaction == replica.Terminated):
 		return cause + " lets the former leader free its successor's lock",
 			"Release the lock only if it still names this replica, and check that in the same atomic request."
-	case faultinfo.Impact(p.Fault) == faulttable.Skews:
+	case p.Fault.Impact() == fault.Skews:
 		return unlocked, "Measure a lease with a monotonic clock or the server's, and never compare the wall clocks of two hosts."
 	case p.Fault.Effect == fault.ReplicaLag:
 		return unlocked, "Read the lock only from the primary, and count a lease from when its request was sent."
@@ -152,7 +150,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	case p.Point.Step == Starting:
 		return cause + " lets two replicas work",
 			"Take the lock in one atomic request, and work only if the server has granted it."
-	case p.Point.Step == Standby && (faultinfo.Impact(p.Fault) == faulttable.Kills || p.Reaction == replica.Terminated):
+	case p.Point.Step == Standby && (p.Fault.Impact() == fault.Kills || p.Reaction == replica.Terminated):
 		return unlocked, "A replica that ends must neither start its work, nor release a lock that another holds."
 	case p.Point.Step == Standby || !ledAtFault(r.History, s):
 		return unlocked, "Work only if the server has granted the lock, and only while its lease or session is renewed. " +
@@ -169,7 +167,7 @@ func causeOf(p script.Probe, c history.Contract) string {
 	// lock has a lease, and the application is not a job. The requests of a job may have any other
 	// purpose.
 	renews := c.Lease == history.Renewed && !p.Profile.Work.Job
-	cause := cmp.Or(faultinfo.Noun(p.Fault), "a start without any fault")
+	cause := cmp.Or(p.Fault.Effect.Noun(), "a start without any fault")
 	switch {
 	case p.Point.Step == Starting:
 		cause += " at the start"
@@ -185,7 +183,7 @@ func causeOf(p script.Probe, c history.Contract) string {
 		cause += " while the lock is held"
 	}
 	if p.Reaction == replica.Terminated {
-		cause = faultinfo.Noun(fault.Fault{Effect: fault.Terminate}) + " during " + cause
+		cause = fault.Terminate.Noun() + " during " + cause
 	}
 	if p.Reaction == slowLeader {
 		cause += ", with a slow leader,"

@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
@@ -45,7 +44,7 @@ func Probes(work history.Work, lease time.Duration) (probes []script.Probe) {
 	simplest := []fault.Effect{fault.Partition, fault.Crash, fault.Terminate}
 	others := slices.DeleteFunc(fault.Effects(), func(e fault.Effect) bool { return slices.Contains(simplest, e) })
 	for _, effect := range append(simplest, others...) {
-		info := faulttable.Describe(effect)
+		info := effect.Info()
 		f := fault.Fault{Effect: effect, Target: script.Victim, Amount: replica.Amount(info, lease)}
 		switch {
 		case effect == fault.HalfOpen:
@@ -81,7 +80,7 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 			Script: replica.InTurn, Point: script.Point{Step: step, Index: index}, Fault: f, Reaction: r,
 		})
 	}
-	info := faulttable.Describe(f.Effect)
+	info := f.Effect.Info()
 	// Add the probes in which the fault is aimed at no request, and begins at once. The effect gets
 	// one with the default reaction, script.Stays, unless it needs a request or reply to act on
 	// (OnMessage). A fault that breaks connections is brief by default, so it gets a second probe,
@@ -93,7 +92,7 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 	if replica.BreaksConnections(f) {
 		add(0, fault.Trigger{}, script.Long)
 	}
-	if info.Impact == faulttable.Pauses {
+	if info.Impact == fault.Pauses {
 		add(0, fault.Trigger{}, replica.Terminated)
 	}
 	if takesLockByClock(f, step) {
@@ -112,7 +111,7 @@ func probesOf(f fault.Fault, step string, sends history.Traffic) (probes []scrip
 		case !sent[class]:
 		case info.OnMessage():
 			add(classIndex[class], fault.Trigger{Class: class, Every: true}, script.Stays)
-		case info.Moments != nil && class != fault.AllRequests:
+		case info.ByMoment && class != fault.AllRequests:
 			// An effect on the whole replica, such as a crash, begins when the server has applied the
 			// next request of the class. AllRequests is left out here: its next request is also the
 			// next of LockRequests or of WorkRequests, and so has a probe already.
@@ -133,7 +132,7 @@ const slowLeader script.Reaction = "slow-leader"
 // takesLockByClock reports whether the fault f, in the given step, puts a standby's wall clock ahead of
 // the leader's.
 func takesLockByClock(f fault.Fault, step string) bool {
-	skews := faulttable.Describe(f.Effect).Impact == faulttable.Skews && f.Effect != fault.ClockRate
+	skews := f.Impact() == fault.Skews && f.Effect != fault.ClockRate
 	return skews && (step == Standby) == (f.Amount > 0)
 }
 
@@ -183,8 +182,8 @@ func TakeoverProbes(requests []fault.Trigger) (probes []script.Probe) {
 // aimsAtTakeover reports whether the fault of p kills the leader or keeps it from renewing its
 // lock, so that a standby is expected to take over.
 func aimsAtTakeover(p script.Probe) bool {
-	info := faulttable.Describe(p.Fault.Effect)
-	stops := info.Blocks || info.Impact == faulttable.Kills
+	info := p.Fault.Effect.Info()
+	stops := info.Blocks || info.Impact == fault.Kills
 	// A fault that hits only the requests of the work lets the renewals through.
 	sparesLock := info.OnMessage() && p.Fault.Class == fault.WorkRequests
 	return p.Point.Step == Leader && stops && !sparesLock

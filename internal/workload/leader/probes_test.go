@@ -8,7 +8,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
@@ -23,7 +22,7 @@ func TestProbesAreWholeProduct(t *testing.T) {
 	}
 	for _, effect := range fault.Effects() {
 		points := "leader/0 standby/0"
-		switch info := faulttable.Describe(effect); {
+		switch info := effect.Info(); {
 		case live.Lacks(nil).Check(fault.Fault{Effect: effect}) != nil:
 			continue
 		case effect == fault.HalfOpen:

@@ -9,8 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -73,7 +71,7 @@ func (g *group) lineUp(leader, standby *replica.Replica) []*replica.Replica {
 	// Add the observer as a second standby if the victim is going to exit or step down while another
 	// replica leads. The victim might wrongly release that leader's lock. The two leaders that result
 	// show only if a third replica is there to take the lock.
-	endsStandby := g.probe.Point.Step == Standby && faultinfo.Impact(g.probe.Fault) == faulttable.Kills
+	endsStandby := g.probe.Point.Step == Standby && g.probe.Fault.Impact() == fault.Kills
 	if endsStandby || g.probe.Reaction == replica.Terminated || g.probe.Reaction == comesBack {
 		standbys = append(standbys, g.Replicas()[script.Roles-1])
 	}
@@ -115,7 +113,7 @@ func (g *group) watchSurvivor(victim, contender *replica.Replica) {
 	// Only a process that has lived through the fault needs the test. One that has exited is replaced
 	// by a new one, which is a standby like any other. The processes of a job exit all the time.
 	survives := func() bool {
-		return !m.Work.Job && victim.Status().Exits == 0 && faultinfo.Impact(g.probe.Fault) != faulttable.Kills
+		return !m.Work.Job && victim.Status().Exits == 0 && g.probe.Fault.Impact() != fault.Kills
 	}
 	// Skip the test if no standby took over when the measurement crashed the leader. It would only
 	// show that failure again.
@@ -197,7 +195,7 @@ func (g *group) disturb(standbys []*replica.Replica) {
 	// A replica is normally restarted when it exits, but a victim that the fault kills must stay down
 	// while the fault lasts. If the fault kills it at once, see to that here. If the fault waits for a
 	// request, Replica.Crash does so when the fault fires.
-	if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
+	if f.Impact() == fault.Kills && !f.AtRequest() {
 		victim.KeepDown()
 	}
 	deliver := func() {}
@@ -313,7 +311,7 @@ func (g *group) disturbStart(victim, contender *replica.Replica) {
 	}
 	contender.Start()
 	switch {
-	case faultinfo.Instant(f) || !g.Fired():
+	case f.EndsAtOnce() || !g.Fired():
 		// The fault is over already, or has not fired.
 	case g.probe.Reaction == cutOff:
 		g.deliverAndCutOff(end)

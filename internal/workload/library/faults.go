@@ -5,8 +5,6 @@ package library
 
 import (
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // faultStep plays the step in which the probe's fault is to begin. It arms the first fault, and the
@@ -74,7 +72,7 @@ func (p *player) endFault(f *injection) {
 	if !f.fired() {
 		return
 	}
-	if faultinfo.Impact(f.Fault) == faulttable.Kills {
+	if f.Impact() == fault.Kills {
 		p.crashed = true
 		p.cold = true
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
 	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -40,7 +39,7 @@ func (w Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice
 // it. Most titles are a cause and its effect, as in "A canceled wait leaves the lock stuck".
 func titleOf(m workload.Mechanism, p script.Probe) string {
 	words := symptomtext.Describe(m.Symptom)
-	cause := faultinfo.Noun(p.Fault)
+	cause := p.Fault.Effect.Noun()
 	switch {
 	case titles[m.Kind()] != "":
 		return titles[m.Kind()]
@@ -55,7 +54,7 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 	case m.Trigger == workload.AfterFault:
 		cause = cmp.Or(causeIn(p.Continuation()), "a call") + " after " + cause
 	case m.Call == secondCall:
-		cause = faultinfo.Noun(p.Second.Fault) + " after " + cause
+		cause = p.Second.Fault.Effect.Noun() + " after " + cause
 	case m.Trigger == workload.CanceledCall, m.Trigger == workload.LateCall && p.Fault.Effect == fault.DelayRequest:
 		cause = "a " + string(m.Trigger) + " " + m.Call
 	case m.Call != workload.LockCall && m.Call != workload.ServerCall:

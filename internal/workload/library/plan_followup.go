@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -124,7 +122,7 @@ func (e *planner) planSecondFaults() {
 	for _, x := range e.parents() {
 		// A crash gets no second fault, because the requests that follow a crash are only the
 		// warm-up of the new process.
-		if faultinfo.Impact(x.Probe().Fault) != faulttable.Kills {
+		if x.Probe().Fault.Impact() != fault.Kills {
 			e.planSecondFaultsOf(x.Probe(), x.Result())
 		}
 	}

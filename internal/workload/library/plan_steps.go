@@ -23,7 +23,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
@@ -327,10 +326,10 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 	return func(yield func(fault.Fault, script.Reaction) bool) {
 		for f, reaction := range step.Faults(q.trigger(), limits.NewTiming(e.Profile, e.Scenario.TTL.D()).Period) {
 			unanswered := f.FiresAt() == fault.Applied && q.Answered == 0
-			if unanswered || faulttable.Describe(f.Effect).NeedsProtocol && !q.Conflicts {
+			if unanswered || f.Effect.Info().NeedsProtocol && !q.Conflicts {
 				continue
 			}
-			if faulttable.Describe(f.Effect).Answers && q.Infallible {
+			if f.Effect.Info().Answers && q.Infallible {
 				continue
 			}
 			if q.File && isPassive(q.Op) && !hitsPassiveCalls(f.Effect) {
@@ -339,7 +338,7 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 			// Some faults replace the store's reply by an error, which cannot be forged in an
 			// unknown protocol. The probes of such a fault are still planned, but package explore
 			// skips them and lists the fault as not tested.
-			if faulttable.Describe(f.Effect).Answers && q.Opaque {
+			if f.Effect.Info().Answers && q.Opaque {
 				e.Unsupported[string(f.Effect)] = "the protocol is unknown"
 			}
 			if !yield(f, reaction) {

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/sim"
@@ -98,7 +97,7 @@ func (p *player) play() {
 	// End the first fault, unless it is a wrong clock. The clock must stay wrong during the second
 	// fault, because that fault tests whether the wrong clock makes the holder miscalculate the end
 	// of its lease; see script.CutOff.
-	if faultinfo.Impact(p.first.Fault) != faulttable.Skews {
+	if p.first.Impact() != fault.Skews {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 	"github.com/lockproof/lockproof/locktest/subject"
 )
@@ -51,19 +50,19 @@ func (p *player) react() {
 // takeOver plays the reactions Stays and Leaves, in which the contender acquires the lock. The kind
 // of fault decides whether the contender does so during the fault or after it.
 func (p *player) takeOver() {
-	switch info := faulttable.Describe(p.fault.Effect); {
+	switch info := p.fault.Effect.Info(); {
 	case info.Blocks:
 		// The victim makes no progress until the fault ends, so its lease can expire meanwhile.
 		p.contend()
-	case info.Impact == faulttable.Kills:
+	case info.Impact == fault.Kills:
 		// Ending a crash starts the victim's new process.
 		p.heal()
 		p.contend()
-	case info.Span == faulttable.Recovering:
+	case info.Span == fault.Recovering:
 		// A fault such as a restart of the store has done its harm as soon as it begins.
 		p.heal()
 		p.goOn()
-	case info.Span == faulttable.Instant && info.OnStore():
+	case info.Span == fault.Instant && info.OnStore():
 		// This fault destroys writes to the store when it ends, for example by switching to a copy
 		// of the store that lacks the latest writes. Let the victim's call finish first, so that
 		// there is a write to lose.

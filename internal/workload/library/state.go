@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -180,7 +178,7 @@ func (p *player) victimTimeout() time.Duration {
 // clock.
 func (p *player) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
-	if !survived || faultinfo.Impact(p.fault.Fault) == faulttable.Skews {
+	if !survived || p.fault.Impact() == fault.Skews {
 		return 0
 	}
 	return p.fault.healedAt + p.Expiry - p.Now()

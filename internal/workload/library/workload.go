@@ -16,8 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/workload"
 )
@@ -136,7 +134,7 @@ func disturbsServer(p script.Probe) bool { return p.Fault.Target == fault.Store 
 
 // needsOwn reports whether p cannot share its processes or its server with other probes.
 func needsOwn(p script.Probe) bool {
-	wholeProcess := faultinfo.Impact(p.Fault) == faulttable.Skews || faultinfo.Impact(p.Fault) == faulttable.Pauses
+	wholeProcess := p.Fault.Impact() == fault.Skews || p.Fault.Impact() == fault.Pauses
 	// A probe with the reaction script.Long also needs processes of its own, because the function Play
 	// starts new ones for it.
 	return disturbsServer(p) || wholeProcess || p.Reaction == script.Long

@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/backend"
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/live/faketime"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/subjects/protocol"
@@ -99,7 +98,7 @@ func TestProgramClockKinds(t *testing.T) {
 		kinds, _, err := world.LiveKinds("all", backend.Kind{Faults: "crash"}, subjects.Subject{Program: &test.program})
 		var got []string
 		for _, k := range kinds {
-			if faulttable.Describe(k).Group == faulttable.Clock {
+			if k.Info().Group == fault.ClockGroup {
 				got = append(got, string(k))
 			}
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/stopwatch"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/subjects"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -223,8 +222,8 @@ func (p *player) explain(r *executor.Result) {
 	// proxy injects. Other faults, such as a crash, still work. So report a bypass only if the plan
 	// has a fault that needs a proxy.
 	needsProxy := slices.ContainsFunc(r.Scenario.Plan, func(f fault.Fault) bool {
-		group := faulttable.Describe(f.Effect).Group
-		return f.AtRequest() || group == faulttable.Network || group == faulttable.StoreSide
+		group := f.Effect.Info().Group
+		return f.AtRequest() || group == fault.NetworkGroup || group == fault.StoreGroup
 	})
 	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
 		// There are two signs of a bypass. Either c0 released the lock and acquired it again in the

@@ -16,7 +16,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/wire"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/linearizability/verdict"
@@ -233,7 +232,7 @@ func (e *Planner) AddSupported(probes []script.Probe) {
 			// be told that no such probe exists. The probe is then found to be unsupported only when it is
 			// played.
 			e.Unsupported[p.FaultName()] = err.Error()
-		case faulttable.Describe(p.Fault.Effect).Answers && !parsed, faulttable.Describe(p.Fault.Effect).NeedsProtocol && !conflicts:
+		case p.Fault.Effect.Info().Answers && !parsed, p.Fault.Effect.Info().NeedsProtocol && !conflicts:
 			e.Unsupported[p.FaultName()] = "the proxy knows no such error for the lock's requests"
 		default:
 			e.Add(p)

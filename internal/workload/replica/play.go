@@ -19,8 +19,6 @@ import (
 	"github.com/lockproof/lockproof/internal/executor/scenario"
 	"github.com/lockproof/lockproof/internal/executor/script"
 	"github.com/lockproof/lockproof/internal/executor/world"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/live/faketime"
@@ -105,7 +103,7 @@ func (g *Group) Play(ctx context.Context, backends []backend.Kind, hooks Hooks) 
 	// such as one that is started with sudo. The failure looks like a set-up error. But the user's
 	// command cannot be to blame, because it has worked in the first run, without a tracer. So report
 	// that the probe is unsupported.
-	traced := faultinfo.Impact(s.Probe.Fault) == faulttable.Skews && !faketime.Skipping() // which traces every run
+	traced := s.Probe.Fault.Impact() == fault.Skews && !faketime.Skipping() // which traces every run
 	if traced && errors.Is(err, executor.ErrSetup) {
 		err = faketime.Unsupportedf("the program does not run under a tracer")
 	}

@@ -9,8 +9,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
@@ -42,17 +40,17 @@ const HalfOpenAdvice = "A replica that only waits for the server is not told tha
 
 // Amount returns the fault.Fault.Amount with which an effect is probed, such as the length of a delay
 // or the offset of a clock. It returns 0 for an effect that needs no amount.
-func Amount(info faulttable.Info, lease time.Duration) int64 {
+func Amount(info fault.Info, lease time.Duration) int64 {
 	switch {
 	case info.MinAmount == 0:
 		return 0
-	case info.Unit != faulttable.Nanoseconds:
+	case info.Unit != fault.Nanoseconds:
 		return info.MaxAmount / 4
 	case info.OnStore():
 		return int64(timing.StoreShift(lease))
-	case info.Impact != faulttable.Skews:
+	case info.Impact != fault.Skews:
 		return int64(timing.Latency(lease))
-	case info.Span == faulttable.Instant:
+	case info.Span == fault.Instant:
 		return int64(timing.LeaderClockShift(lease))
 	}
 	// The only effect left is a clock offset, which is undone when the fault ends. Set the clock
@@ -69,7 +67,7 @@ func Amount(info faulttable.Info, lease time.Duration) int64 {
 // replica does about the broken connection alone. In the other, which has the reaction script.Long,
 // the replica also cannot reconnect for a long time.
 func BreaksConnections(f fault.Fault) bool {
-	return faultinfo.Span(f) == faulttable.Recovering && faultinfo.Impact(f) != faulttable.Kills
+	return f.Span() == fault.Recovering && f.Impact() != fault.Kills
 }
 
 // Validate returns an error if p cannot be played with an application. The script must be InTurn or

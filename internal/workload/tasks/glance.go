@@ -8,10 +8,9 @@ package tasks
 import (
 	"errors"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 )
 
@@ -38,7 +37,7 @@ const previewTTLs = 1
 // Such a loss is shown to the user as unconfirmed, and never decides the verdict. The ttl may be wrong.
 // For example, a correct queue with a lease of 3s may look for expired leases only once a minute.
 func isImpatient(p script.Probe) bool {
-	return isAssumed(p.Profile) && p.Point.Step != replica.Server && faultinfo.Impact(taskFault(&p)) == faulttable.Kills
+	return isAssumed(p.Profile) && p.Point.Step != replica.Server && taskFault(&p).Impact() == fault.Kills
 }
 
 // glance is the script of the glance. It stores in g.probe.Profile what the first few tasks show. Its

@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/symptomtext"
 	"github.com/lockproof/lockproof/internal/workload"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -98,8 +96,8 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 	}
 	words := symptomtext.Describe(s.Kind)
 	title = words.Title + ", without any fault"
-	if cause := faultinfo.Noun(f); cause != "" {
-		if faultinfo.Impact(f) != faulttable.Skews {
+	if cause := f.Effect.Noun(); cause != "" {
+		if f.Impact() != fault.Skews {
 			cause += taskMoments[step]
 		}
 		if StaysDown(*r.Scenario.Probe) {
@@ -111,7 +109,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		title = strings.ToUpper(cause[:1]) + cause[1:] + " " + words.Effect
 	}
 	switch delivery := r.Params.Contract.Delivery; {
-	case s.Lacks != "" && faultinfo.Impact(f) == faulttable.BreaksContract:
+	case s.Lacks != "" && f.Impact() == fault.BreaksContract:
 		return title, "The server has lost a write, or ended a lease early. No queue on it can prevent this."
 	case s.Lacks != "":
 		return title, fmt.Sprintf("Delivery is %s, which allows this. Your tasks must be able to cope with it.", delivery)
@@ -119,7 +117,7 @@ func (Workload) Describe(r *executor.Result, s verdict.Symptom) (title, advice s
 		return "A replica is slow to recover from a half-open connection, or never does", replica.HalfOpenAdvice
 	case s.Kind == verdict.ReplicaFails:
 		return title, "Its output says why. If the replicas race to create a schema, create it with --setup."
-	case faultinfo.Impact(f) == faulttable.Skews:
+	case f.Impact() == fault.Skews:
 		return title, "Time leases by the server's clock, and keep the claim of a periodic job for longer than clocks can differ."
 	case s.Kind == verdict.RanTwice && race:
 		return title, "Two replicas can requeue the same task. Check that its claim has expired and requeue it in one atomic request."

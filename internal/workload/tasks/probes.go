@@ -10,7 +10,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/live"
 	"github.com/lockproof/lockproof/internal/workload/replica"
@@ -72,7 +71,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 	probes = append(probes, backlogProbes(p.Profile.Work.Tasks)...)
 	// Add every fault of the server that can be injected into a real server.
 	for _, effect := range fault.Effects() {
-		info := faulttable.Describe(effect)
+		info := effect.Info()
 		f := fault.Fault{Effect: effect, Target: fault.Store, Amount: replica.Amount(info, lease)}
 		if info.OnStore() && live.Lacks(nil).Check(f) == nil {
 			probes = append(probes, probesAtTime(f, script.Point{Step: replica.Server}, lease)...)
@@ -117,7 +116,7 @@ func Probes(p history.Params) (probes []script.Probe) {
 // choosing, rather than at one particular request.
 func probesAtTime(f fault.Fault, at script.Point, lease time.Duration) []script.Probe {
 	// An effect on messages hits every request while the fault lasts.
-	f.Every = faulttable.Describe(f.Effect).OnMessage()
+	f.Every = f.Effect.Info().OnMessage()
 	p := script.Probe{Script: replica.InTurn, Point: at, Fault: f}
 	other := p
 	switch {

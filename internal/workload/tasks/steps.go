@@ -12,8 +12,6 @@ import (
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
 	"github.com/lockproof/lockproof/internal/executor/script"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/workload/replica"
 	"github.com/lockproof/lockproof/internal/workload/timing"
@@ -266,7 +264,7 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 	// Decide how long the fault lasts. The default, in the variable "lasts", is long enough for the
 	// victim's claims to expire and for other replicas to take its tasks.
 	switch lasts := limits.NewTiming(m, g.lease).Expiry + timing.NextTasks(m.Work.Every.D()); {
-	case !g.Fired(), faultinfo.Instant(f):
+	case !g.Fired(), f.EndsAtOnce():
 		// The fault has not fired, or is over already.
 	case g.probe.Reaction == replica.Terminated:
 		// In this reaction the fault delays a reply, for which the victim is now waiting. Send
@@ -275,7 +273,7 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 		g.Inject(fault.Fault{Effect: fault.Terminate, Target: victim.Index()}, nil)()
 		g.Wait(2 * limits.WorkSlack)
 		fallthrough
-	case faultinfo.Impact(f) == faulttable.Kills:
+	case f.Impact() == fault.Kills:
 		end()
 		g.Wait(limits.TaskMargin(g.Params()))
 		// Like a supervisor, give the victim a grace period in which to exit, and then kill it.
@@ -284,7 +282,7 @@ func (g *group) endure(victim *replica.Replica, end func()) {
 	case g.probe.Reaction == resets:
 		g.Inject(fault.Fault{Effect: fault.Disconnect, Target: victim.Index()}, nil)()
 		g.Wait(lasts)
-	case faultinfo.Impact(f) == faulttable.Skews && g.probe.Point.Step == Ack:
+	case f.Impact() == fault.Skews && g.probe.Point.Step == Ack:
 		delayed := false
 		for range races {
 			delayed = g.delayNextAck() || delayed
@@ -342,7 +340,7 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		// that a fixed victim would get none.
 		victim = g.nextTaker(g.Replicas()...)
 		switch {
-		case faultinfo.Impact(f) == faulttable.Skews:
+		case f.Impact() == fault.Skews:
 			// Only the first replica has a clock that can be set, so it must be the victim. The clock
 			// can be set only while the replica has a process, and an application that exits after
 			// its tasks may have none between tasks. So wait until the replica begins a task.
@@ -360,7 +358,7 @@ func (g *group) strike() (victim *replica.Replica, end func()) {
 		// fault that waits for a request is an exception. The victim's process may exit normally before
 		// it sends that request, and must then be restarted, or the fault would never fire. When such a
 		// fault fires, replica.Replica.Crash turns off the restarts.
-		if faultinfo.Impact(f) == faulttable.Kills && !f.AtRequest() {
+		if f.Impact() == fault.Kills && !f.AtRequest() {
 			victim.KeepDown()
 		}
 		g.SetFired(false)

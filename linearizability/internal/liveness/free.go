@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -138,7 +137,7 @@ func releasedSince(p *timeline.Pass, lock string, at time.Duration) (how release
 			continue // f has not begun yet, or is too old to matter
 		case f.To > at || !p.IsBrief(f):
 			return notAtAll, 0
-		case inDoubt || f.Impact() != faulttable.Delays || f.To-f.From >= p.RequestTimeout:
+		case inDoubt || f.Impact() != fault.Delays || f.To-f.From >= p.RequestTimeout:
 			// f was brief, but may have made a request fail. A delay that is shorter than the request
 			// timeout is taken to be harmless, unless a call did fail or was canceled.
 			how = despiteBriefFaults
@@ -174,7 +173,7 @@ func leavesNothing(p *timeline.Pass, h *index.Hold, release *index.Call) bool {
 		// delayed or duplicated request may arrive after f has healed, and take the lock again. A fault
 		// that only loses messages or delays replies cannot do that, so it may last until the release.
 		healedBy := h.Acquire.From
-		if f.Effect == fault.DelayReply || f.Impact() == faulttable.Cuts && f.Effect != fault.DuplicateRequest {
+		if f.Effect == fault.DelayReply || f.Impact() == fault.Cuts && f.Effect != fault.DuplicateRequest {
 			healedBy = release.From
 		}
 		if f.Hits(h.Client) && f.From <= release.From && f.To > healedBy {

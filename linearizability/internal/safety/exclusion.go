@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/model"
@@ -273,7 +272,7 @@ func serverFaultAtWork(p *timeline.Pass, h *index.Hold) time.Duration {
 			}
 		}
 		inTime := !p.ReplicasHaveLease() || p.Running(f.To, h.To, p.Pauses(h.Client)...) <= notice
-		if f.Impact() == faulttable.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
+		if f.Impact() == fault.BreaksContract && f.Overlaps(h.Acquire.From, h.To) && inTime {
 			first = min(first, f.From)
 		}
 	}
@@ -337,7 +336,7 @@ func workUnderWay(p *timeline.Pass, h *index.Hold) time.Duration {
 	// check its lease before the next unit. So the delay excuses only a hold that consists of a
 	// single unit, and only if the delay came before that unit.
 	for _, f := range p.Faults {
-		delays := f.Impact() == faulttable.Delays && f.Target == h.Client
+		delays := f.Impact() == fault.Delays && f.Target == h.Client
 		if delays && len(h.Units) == 1 && f.Overlaps(h.Acquire.From, h.From) {
 			first = min(first, f.From)
 		}
@@ -563,7 +562,7 @@ func noOverwrite(p *timeline.Pass) {
 		// A server fault may have ended a lease unknown to its holder, or brought an older record back.
 		// The writer may then rightly take the record for its own.
 		tampered := slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-			return f.Impact() == faulttable.BreaksContract && f.Overlaps(held.Time()-held.TTL, e.Time())
+			return f.Impact() == fault.BreaksContract && f.Overlaps(held.Time()-held.TTL, e.Time())
 		})
 		if p.Exempts(tampered && left > 0, index.ExemptTampered) {
 			continue

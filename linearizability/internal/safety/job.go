@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -99,7 +99,7 @@ func mayHaveBeenDeposed(p *timeline.Pass, a attempt, succeeded time.Duration) bo
 	started := p.Index.Events[a.started].Time()
 	return !p.Profile.Permanent && slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
 		// No delay ends a lock that is built into the store, such as an advisory lock.
-		harmless := p.Profile.Work.EndsWithProcess && f.Impact() == faulttable.Delays
+		harmless := p.Profile.Work.EndsWithProcess && f.Impact() == fault.Delays
 		long := succeeded-f.From >= limits.LeastLeaseLeft(p.TTL)
 		return f.Hits(a.client) && f.Overlaps(started, succeeded) && long && !harmless
 	})
@@ -109,6 +109,6 @@ func mayHaveBeenDeposed(p *timeline.Pass, a attempt, succeeded time.Duration) bo
 // server may have lost its record, or a wrong clock may show the next period of a periodic job.
 func mayLookUndone(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.From <= at && (f.Impact() == faulttable.BreaksContract || f.Impact() == faulttable.Skews)
+		return f.From <= at && (f.Impact() == fault.BreaksContract || f.Impact() == fault.Skews)
 	})
 }

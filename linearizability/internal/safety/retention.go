@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 	"github.com/lockproof/lockproof/linearizability/internal/timeline"
@@ -104,7 +103,7 @@ func checkLoss(p *timeline.Pass, h *index.Hold, at time.Duration) {
 		// the lock, but the reply is lost. c0 sends the request again, finds its lease gone, and
 		// reports a loss.
 		duringRelease := h.EndOp == history.OpRelease && f.Overlaps(h.To, at) && f.From >= h.To
-		return !p.IsBrief(f) && f.Impact() != faulttable.Skews || duringRelease
+		return !p.IsBrief(f) && f.Impact() != fault.Skews || duringRelease
 	}
 	s := verdict.Symptom{Lock: h.Lock, Client: h.Client, At: at}
 	// Some libraries give a lease up as soon as one request has timed out, and a short unrecorded
@@ -198,7 +197,7 @@ func leaseAsDeclared(p *timeline.Pass) {
 // only if it may have left a clock, or the server's data, wrong.
 func mayShorten(p *timeline.Pass, f timeline.Fault, h *index.Hold, at time.Duration) bool {
 	recent := p.WithRecovery(f).To >= h.Acquire.From-p.Expiry
-	lasting := f.Impact() == faulttable.BreaksContract || f.Impact() == faulttable.Skews && f.Effect != fault.ClockOffset
+	lasting := f.Impact() == fault.BreaksContract || f.Impact() == fault.Skews && f.Effect != fault.ClockOffset
 	return f.Effect != fault.Crash && f.From <= at && (recent || lasting)
 }
 

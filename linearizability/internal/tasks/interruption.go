@@ -10,8 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/internal/worklog"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
@@ -45,7 +43,7 @@ func interruptions(p *timeline.Pass, log *worklog.TaskLog, has possession) (caus
 	for i, f := range p.Faults {
 		switch {
 		case !f.Hits(process.Client):
-		case f.Impact() == faulttable.Kills:
+		case f.Impact() == fault.Kills:
 			// A process that has been told to stop may drop any task from then on. The span of f may
 			// reach into the life of the replica's next process, but f does that process no harm.
 			ended = ended || process.From <= f.From && f.From <= has.To
@@ -118,8 +116,8 @@ func repeatedTasks(log *worklog.TaskLog, process *worklog.Process, from, to time
 // process. A wrong clock cannot. Nor can a delay so brief that the replica can still renew its
 // claims.
 func hinders(p *timeline.Pass, f timeline.Fault) bool {
-	brief := f.Impact() == faulttable.Delays && p.IsBrief(f)
-	return !brief && f.Impact() != faulttable.Skews && f.Impact() != faulttable.Kills
+	brief := f.Impact() == fault.Delays && p.IsBrief(f)
+	return !brief && f.Impact() != fault.Skews && f.Impact() != fault.Kills
 }
 
 // reaches reports whether the fault f, which hits the process of the possession, can have affected
@@ -133,7 +131,7 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 		// StepSlack is needed because the end of a fault is recorded only after the fault has been undone.
 		return false
 	}
-	breaksConnections := f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Outage
+	breaksConnections := f.Impact() == fault.Cuts || f.Impact() == fault.Outage
 	closing := f.Span
 	if f.Effect == fault.Partition {
 		// A partition closes no connection while it lasts. When it heals, the proxy resets the
@@ -148,13 +146,13 @@ func reaches(p *timeline.Pass, f timeline.Fault, has possession) bool {
 	// after an error. For example, c0 claims the task and is paused, and c1 begins the task 20ms later.
 	// The pause does not explain that.
 	renewed := has.From
-	if (f.Effect == fault.Partition || f.Impact() == faulttable.Pauses) && has.From < f.To {
+	if (f.Effect == fault.Partition || f.Impact() == fault.Pauses) && has.From < f.To {
 		// The lease may be that of a session, which the process has not renewed since the fault began.
 		// For example, c0 is paused, and the server pushes it a task just before its session expires.
 		renewed = min(renewed, f.From)
 	}
 	mayExpire := has.To-renewed > limits.EarliestTaskExpiry(p.TTL)
-	mayGiveUp := !has.kept && f.Impact() != faulttable.Pauses
+	mayGiveUp := !has.kept && f.Impact() != fault.Pauses
 	if !mayExpire && !mayGiveUp {
 		return false
 	}
@@ -364,7 +362,7 @@ func beganAfter(log *worklog.TaskLog, process *worklog.Process, at time.Duration
 // by losing a write.
 func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.Impact() == faulttable.BreaksContract && f.Overlaps(from, to)
+		return f.Impact() == fault.BreaksContract && f.Overlaps(from, to)
 	})
 }
 
@@ -373,6 +371,6 @@ func serverFailed(p *timeline.Pass, from, to time.Duration) bool {
 // network fault cannot, because it is injected by the proxies, which the load does not use.
 func serverWasDown(p *timeline.Pass, at time.Duration) bool {
 	return slices.ContainsFunc(p.Faults, func(f timeline.Fault) bool {
-		return f.OfServer() && faultinfo.Span(f.Fault) == faulttable.Recovering && f.Overlaps(at-limits.WorkSlack, at)
+		return f.OfServer() && f.Fault.Span() == fault.Recovering && f.Overlaps(at-limits.WorkSlack, at)
 	})
 }

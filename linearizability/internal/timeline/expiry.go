@@ -10,7 +10,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -73,7 +72,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 	// Go backward, because one fault may hold up the acquire until the next one begins.
 	for _, f := range slices.Backward(p.faultsAsFelt(h.Client, 0)) {
 		// A wrong clock holds up no request, and neither does a fault from which the client has recovered.
-		if f.Impact() == faulttable.Skews || f.Effect == fault.StoreClock || p.recoveredBy(h, f, start) {
+		if f.Impact() == fault.Skews || f.Effect == fault.StoreClock || p.recoveredBy(h, f, start) {
 			continue
 		}
 		// Ignore a fault that delays only one request, if it began before the acquire did. The request
@@ -83,7 +82,7 @@ func (p *Pass) LeaseStart(h *index.Hold) time.Duration {
 		// fault that ended more than p.Period before the grant, because a lease that was taken during
 		// that fault would have expired since.
 		recent := f.Overlaps(max(h.Acquire.From, h.Acquire.To-p.Period), h.Acquire.To)
-		if f.Hits(h.Client) && recent && f.Impact() != faulttable.Kills && !ofEarlierCall {
+		if f.Hits(h.Client) && recent && f.Impact() != fault.Kills && !ofEarlierCall {
 			// The server may have granted the lease just as the fault began, and the fault may then have
 			// held up the reply. So the lease may be as old as the fault.
 			start = min(start, f.From)
@@ -216,9 +215,9 @@ func (p *Pass) lostConnection(h *index.Hold) time.Duration {
 	for _, f := range p.faultsAsFelt(h.Client, 0) {
 		switch {
 		case !f.Hits(h.Client) || !f.Overlaps(start, h.Known): // f does not affect h
-		case f.Impact() == faulttable.Cuts, f.Impact() == faulttable.Outage:
+		case f.Impact() == fault.Cuts, f.Impact() == fault.Outage:
 			first = min(first, f.From)
-		case f.Impact() == faulttable.Delays && f.To-f.From > p.RequestTimeout:
+		case f.Impact() == fault.Delays && f.To-f.From > p.RequestTimeout:
 			first = min(first, f.From+p.RequestTimeout)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 
 	"github.com/lockproof/lockproof/fault"
 	"github.com/lockproof/lockproof/history"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 	"github.com/lockproof/lockproof/internal/limits"
 	"github.com/lockproof/lockproof/linearizability/internal/index"
 )
@@ -26,10 +24,6 @@ type Fault struct {
 	Began, Ended int
 }
 
-// Impact returns the kind of harm that the fault does, such as delaying messages or pausing a
-// client.
-func (f Fault) Impact() faulttable.Impact { return faultinfo.Impact(f.Fault) }
-
 // OfServer reports whether f is a fault of the server, which hits every client.
 func (f Fault) OfServer() bool { return f.Target == fault.Store }
 
@@ -38,7 +32,7 @@ func (f Fault) Hits(client int) bool { return f.Target == client || f.OfServer()
 
 // OfNetwork reports whether f loses or delays messages.
 func (f Fault) OfNetwork() bool {
-	return f.Impact() == faulttable.Cuts || f.Impact() == faulttable.Delays
+	return f.Impact() == fault.Cuts || f.Impact() == fault.Delays
 }
 
 // IsBrief reports whether f is a network fault that was short enough to leave a holder time to
@@ -99,7 +93,7 @@ func latencyOf(f fault.Fault) time.Duration {
 // addUnrecordedPauses adds the pauses that the header lists to t.Faults, unless the events record
 // pauses too. A history that a user has recorded may have them only in its header.
 func (t *Timeline) addUnrecordedPauses() {
-	if slices.ContainsFunc(t.Faults, func(f Fault) bool { return f.Impact() == faulttable.Pauses }) {
+	if slices.ContainsFunc(t.Faults, func(f Fault) bool { return f.Impact() == fault.Pauses }) {
 		return
 	}
 	for _, i := range t.Paused {
@@ -186,7 +180,7 @@ func (t *Timeline) WithRecovery(f Fault) index.Span {
 	case f.OfServer():
 		// A client's connection pool may still have connections that the fault has broken.
 		f.To += limits.StartupTime
-	case t.Profile.Session && (f.OfNetwork() || f.Impact() == faulttable.Pauses):
+	case t.Profile.Session && (f.OfNetwork() || f.Impact() == fault.Pauses):
 		// The lease ends with the client's session on the server. The session may expire even after the
 		// fault, because it missed heartbeats during the fault.
 		f.To += t.Expiry
@@ -210,7 +204,7 @@ func (t *Timeline) FaultDuring(from, to time.Duration) bool {
 // Pauses returns the times in which a fault kept the client from running.
 func (t *Timeline) Pauses(client int) (pauses []index.Span) {
 	for _, f := range t.Faults {
-		if f.Impact() == faulttable.Pauses && f.Target == client {
+		if f.Impact() == fault.Pauses && f.Target == client {
 			pauses = append(pauses, f.Span)
 		}
 	}
@@ -265,7 +259,7 @@ func (t *Timeline) hitsOf(f Fault, client int) (hits []index.Span, known bool) {
 		// A lost packet shows only as a slow call. So the calls must include the requests that keep the
 		// lease alive, which the heartbeats of a session are not.
 		return t.slowCalls[client], t.renews[client] && !t.Profile.Session
-	case f.Chance == 0 || f.Chance == faulttable.Certain:
+	case f.Chance == 0 || f.Chance == fault.Certain:
 		return nil, false
 	}
 	return slices.Concat(t.hits[client], t.hits[history.AllClients]), true
@@ -325,7 +319,7 @@ func (p *Pass) interruptionsOf(client int) []interruption {
 	for _, f := range p.faultsAsFelt(client, p.TTL) {
 		if f.OfNetwork() && f.Hits(client) {
 			gaps = append(gaps, f.Span)
-		} else if f.Impact() == faulttable.Outage {
+		} else if f.Impact() == fault.Outage {
 			outages = append(outages, f.Span)
 		}
 	}

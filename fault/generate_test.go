@@ -1,4 +1,4 @@
-package faultplan
+package fault
 
 import (
 	"slices"
@@ -9,16 +9,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 const seeds = 2000
 
 // fullPlans returns the plan of fullConfig for each seed. Several tests read these plans, and none may change them.
-var fullPlans = sync.OnceValue(func() []fault.Plan {
-	var plans []fault.Plan
+var fullPlans = sync.OnceValue(func() []Plan {
+	var plans []Plan
 	for seed := range uint64(seeds) {
 		plans = append(plans, Generate(newSeeded(seed), fullConfig()))
 	}
@@ -28,12 +25,12 @@ var fullPlans = sync.OnceValue(func() []fault.Plan {
 func TestGenerateValidAndNonEmpty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := GenerateConfig{
-			Effects:          rapid.SliceOfNDistinct(rapid.SampledFrom(fault.Effects()), 1, -1, rapid.ID).Draw(t, "kinds"),
+			Effects:          rapid.SliceOfNDistinct(rapid.SampledFrom(Effects()), 1, -1, rapid.ID).Draw(t, "kinds"),
 			Clients:          rapid.IntRange(1, 7).Draw(t, "clients"),
-			Until:            time.Duration(rapid.Int64Range(1, faulttable.MaxShift).Draw(t, "until")),
-			RequestTimeout:   time.Duration(rapid.Int64Range(0, faulttable.MaxShift).Draw(t, "request timeout")),
+			Until:            time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "until")),
+			RequestTimeout:   time.Duration(rapid.Int64Range(0, maxShift).Draw(t, "request timeout")),
 			NoClasses:        rapid.Bool().Draw(t, "whole links"),
-			TTL:              time.Duration(rapid.Int64Range(1, faulttable.MaxShift).Draw(t, "ttl")),
+			TTL:              time.Duration(rapid.Int64Range(1, maxShift).Draw(t, "ttl")),
 			MaxClockDriftPPM: rapid.Int64Range(1, million-1).Draw(t, "drift"),
 		}
 		if rapid.Bool().Draw(t, "usual") {
@@ -47,17 +44,17 @@ func TestGenerateValidAndNonEmpty(t *testing.T) {
 		if len(plan) == 0 {
 			t.Fatal("no fault")
 		}
-		if err := Validate(plan, Limits{Clients: g.Clients, End: g.Until}); err != nil {
+		if err := plan.Validate(Limits{Clients: g.Clients, End: g.Until}); err != nil {
 			t.Fatalf("%v\n%s", err, plan)
 		}
 		for _, f := range plan {
 			if !slices.Contains(g.Effects, f.Effect) {
 				t.Fatalf("%s was not asked for", f)
 			}
-			if g.NoClasses && f.Class != fault.AllRequests {
+			if g.NoClasses && f.Class != AllRequests {
 				t.Fatalf("%s concerns some requests only", f)
 			}
-			if f.Effect == fault.ClockRate && Uncovered((fault.Plan{f}), g.MaxClockDriftPPM) != nil {
+			if f.Effect == ClockRate && (Plan{f}).Uncovered(g.MaxClockDriftPPM) != nil {
 				t.Fatalf("%s is beyond %dppm", f, g.MaxClockDriftPPM)
 			}
 		}
@@ -79,17 +76,17 @@ func TestGenerateKindsAreIndependent(t *testing.T) {
 	exceptions, compared := 0, 0
 	for seed := range uint64(seeds) {
 		full := fullPlans()[seed]
-		added := fault.Effects()[seed%uint64(len(fault.Effects()))]
+		added := Effects()[seed%uint64(len(Effects()))]
 		g := fullConfig()
 		g.Effects = without(g.Effects, added)
 		fewer := Generate(newSeeded(seed), g)
-		var others fault.Plan
+		var others Plan
 		for _, f := range full {
 			if f.Effect != added {
 				others = append(others, f)
 			}
 		}
-		if len(others) == 0 && len(EffectsOf(fewer)) == 1 {
+		if len(others) == 0 && len(fewer.Effects()) == 1 {
 			exceptions++
 			continue
 		}
@@ -103,8 +100,8 @@ func TestGenerateKindsAreIndependent(t *testing.T) {
 	}
 }
 
-func without(kinds []fault.Effect, left fault.Effect) []fault.Effect {
-	var rest []fault.Effect
+func without(kinds []Effect, left Effect) []Effect {
+	var rest []Effect
 	for _, k := range kinds {
 		if k != left {
 			rest = append(rest, k)
@@ -118,7 +115,7 @@ func TestGenerateIgnoresKindOrder(t *testing.T) {
 	reversed := fullConfig()
 	reversed.Effects = nil
 	for _, k := range g.Effects {
-		reversed.Effects = append([]fault.Effect{k, k}, reversed.Effects...)
+		reversed.Effects = append([]Effect{k, k}, reversed.Effects...)
 	}
 	for seed := range uint64(50) {
 		if diff := cmp.Diff(Generate(newSeeded(seed), g), Generate(newSeeded(seed), reversed)); diff != "" {
@@ -128,9 +125,9 @@ func TestGenerateIgnoresKindOrder(t *testing.T) {
 }
 
 func TestGenerateKeepsSingleKind(t *testing.T) {
-	for _, k := range fault.Effects() {
+	for _, k := range Effects() {
 		g := fullConfig()
-		g.Effects = []fault.Effect{k}
+		g.Effects = []Effect{k}
 		for seed := range uint64(200) {
 			if len(Generate(newSeeded(seed), g)) == 0 {
 				t.Fatalf("%s, seed %d: no fault", k, seed)
@@ -140,13 +137,13 @@ func TestGenerateKeepsSingleKind(t *testing.T) {
 }
 
 func TestGenerateSwarmVariesKinds(t *testing.T) {
-	on := make(map[fault.Effect]int)
+	on := make(map[Effect]int)
 	for _, plan := range fullPlans() {
-		for _, k := range EffectsOf(plan) {
+		for _, k := range plan.Effects() {
 			on[k]++
 		}
 	}
-	for _, k := range fault.Effects() {
+	for _, k := range Effects() {
 		if on[k] < seeds/4 || on[k] > seeds*3/4 {
 			t.Errorf("%s is in %d of %d plans", k, on[k], seeds)
 		}
@@ -178,37 +175,37 @@ func TestGenerateCoversBoundaries(t *testing.T) {
 		var fastest, slowest, together, whole bool
 		for i, f := range plan {
 			d := f.Duration
-			fastest = fastest || f.Effect == fault.ClockRate && f.Amount == g.MaxClockDriftPPM && d == g.Until
-			slowest = slowest || f.Effect == fault.ClockRate && f.Amount == -g.MaxClockDriftPPM && d == g.Until
-			whole = whole || f.Effect == fault.Latency && d == g.Until
-			note("pause of exactly a TTL", f.Effect == fault.Pause && d == g.TTL)
-			note("pause just under a TTL", f.Effect == fault.Pause && d < g.TTL && d > g.TTL*9/10)
-			note("pause just over a TTL", f.Effect == fault.Pause && d > g.TTL && d < g.TTL*11/10)
-			note("suspend of about two TTL", f.Effect == fault.Suspend && d > g.TTL*19/10 && d < g.TTL*21/10)
-			note("partition that misses a heartbeat", f.Effect == fault.Partition && d > g.TTL/3 && d < g.TTL*4/10)
-			note("crash that restarts at once", f.Effect == fault.Crash && d == 0)
-			note("crash that restarts late", f.Effect == fault.Crash && d > g.TTL)
-			note("jump back by days", f.Effect == fault.ClockJump && f.Amount < -int64(48*time.Hour))
-			note("jump ahead by milliseconds", f.Effect == fault.ClockJump && f.Amount > 0 && f.Amount < int64(time.Second))
-			note("jump by a multiple of a TTL", f.Effect == fault.ClockJump && f.Amount != 0 && f.Amount%int64(g.TTL) == 0)
-			note("certain loss of replies", f.Effect == fault.LoseReply && f.Chance == 1000)
-			note("latency of a TTL", f.Effect == fault.Latency && f.Amount == int64(g.TTL))
-			note("latency of milliseconds", f.Effect == fault.Latency && f.Amount < int64(20*time.Millisecond))
+			fastest = fastest || f.Effect == ClockRate && f.Amount == g.MaxClockDriftPPM && d == g.Until
+			slowest = slowest || f.Effect == ClockRate && f.Amount == -g.MaxClockDriftPPM && d == g.Until
+			whole = whole || f.Effect == Latency && d == g.Until
+			note("pause of exactly a TTL", f.Effect == Pause && d == g.TTL)
+			note("pause just under a TTL", f.Effect == Pause && d < g.TTL && d > g.TTL*9/10)
+			note("pause just over a TTL", f.Effect == Pause && d > g.TTL && d < g.TTL*11/10)
+			note("suspend of about two TTL", f.Effect == Suspend && d > g.TTL*19/10 && d < g.TTL*21/10)
+			note("partition that misses a heartbeat", f.Effect == Partition && d > g.TTL/3 && d < g.TTL*4/10)
+			note("crash that restarts at once", f.Effect == Crash && d == 0)
+			note("crash that restarts late", f.Effect == Crash && d > g.TTL)
+			note("jump back by days", f.Effect == ClockJump && f.Amount < -int64(48*time.Hour))
+			note("jump ahead by milliseconds", f.Effect == ClockJump && f.Amount > 0 && f.Amount < int64(time.Second))
+			note("jump by a multiple of a TTL", f.Effect == ClockJump && f.Amount != 0 && f.Amount%int64(g.TTL) == 0)
+			note("certain loss of replies", f.Effect == LoseReply && f.Chance == 1000)
+			note("latency of a TTL", f.Effect == Latency && f.Amount == int64(g.TTL))
+			note("latency of milliseconds", f.Effect == Latency && f.Amount < int64(20*time.Millisecond))
 			trip := 2 * time.Duration(f.Amount)
-			note("requests that are slow", f.Effect == fault.Latency && trip > timeout/10 && trip < timeout)
-			note("answers just before the timeout", f.Effect == fault.Latency && trip > timeout*95/100 && trip < timeout)
-			note("answers just after the timeout", f.Effect == fault.Latency && trip > timeout && trip < timeout*105/100)
-			note("writes applied as they are given up", f.Effect == fault.Latency && trip > timeout*19/10 && trip < timeout*21/10)
-			note("slow writes with fast reads", f.Effect == fault.Latency && f.Class == fault.Writes)
-			note("slow reads with fast writes", f.Effect == fault.Latency && f.Class == fault.Reads)
-			note("lost replies of writes only", f.Effect == fault.LoseReply && f.Class == fault.Writes)
-			note("watches that miss what happens", f.Effect == fault.LoseReply && f.Class == fault.Waits)
-			note("pause before a write", f.Effect == fault.Pause && f.Class == fault.Writes && f.Moment == fault.Before && f.Idle == 0)
-			note("pause between two requests", f.Effect == fault.Pause && f.Moment == fault.Answered && f.Idle == 0)
-			note("crash after a write was sent", f.Effect == fault.Crash && f.Class == fault.Writes && f.Moment == fault.Sent)
-			note("pause just before the lease ends", f.Effect == fault.Pause && f.Idle > g.TTL*96/100 && f.Idle < g.TTL*999/1000)
-			note("partition around a renewal", f.Effect == fault.Partition && f.Idle > g.TTL*32/100 && f.Idle < g.TTL*35/100)
-			note("write kept back for a TTL", f.Effect == fault.DelayRequest && f.Class == fault.Writes && d > g.TTL*95/100 && d < g.TTL*105/100)
+			note("requests that are slow", f.Effect == Latency && trip > timeout/10 && trip < timeout)
+			note("answers just before the timeout", f.Effect == Latency && trip > timeout*95/100 && trip < timeout)
+			note("answers just after the timeout", f.Effect == Latency && trip > timeout && trip < timeout*105/100)
+			note("writes applied as they are given up", f.Effect == Latency && trip > timeout*19/10 && trip < timeout*21/10)
+			note("slow writes with fast reads", f.Effect == Latency && f.Class == Writes)
+			note("slow reads with fast writes", f.Effect == Latency && f.Class == Reads)
+			note("lost replies of writes only", f.Effect == LoseReply && f.Class == Writes)
+			note("watches that miss what happens", f.Effect == LoseReply && f.Class == Waits)
+			note("pause before a write", f.Effect == Pause && f.Class == Writes && f.Moment == Before && f.Idle == 0)
+			note("pause between two requests", f.Effect == Pause && f.Moment == Answered && f.Idle == 0)
+			note("crash after a write was sent", f.Effect == Crash && f.Class == Writes && f.Moment == Sent)
+			note("pause just before the lease ends", f.Effect == Pause && f.Idle > g.TTL*96/100 && f.Idle < g.TTL*999/1000)
+			note("partition around a renewal", f.Effect == Partition && f.Idle > g.TTL*32/100 && f.Idle < g.TTL*35/100)
+			note("write kept back for a TTL", f.Effect == DelayRequest && f.Class == Writes && d > g.TTL*95/100 && d < g.TTL*105/100)
 			if i > 0 && f.Target >= 0 && plan[i-1].Target >= 0 && plan[i-1].Target != f.Target {
 				together = together || f.Start > 0 && f.Start-plan[i-1].Start < g.TTL/100 && plan[i-1].Effect != f.Effect
 			}
@@ -241,7 +238,7 @@ func TestGenerateCapsWholeRunLatency(t *testing.T) {
 	g.RequestTimeout = 300 * time.Millisecond
 	for seed := range uint64(seeds) {
 		for _, f := range Generate(newSeeded(seed), g) {
-			if f.Effect == fault.Latency && f.Duration == g.Until && 2*time.Duration(f.Amount) >= g.RequestTimeout {
+			if f.Effect == Latency && f.Duration == g.Until && 2*time.Duration(f.Amount) >= g.RequestTimeout {
 				t.Fatalf("seed %d: %s", seed, f)
 			}
 		}
@@ -251,7 +248,7 @@ func TestGenerateCapsWholeRunLatency(t *testing.T) {
 func TestGenerateFixedClockRate(t *testing.T) {
 	for _, ppm := range []int64{50_000, -200} {
 		g := fullConfig()
-		g.Effects = []fault.Effect{fault.ClockRate}
+		g.Effects = []Effect{ClockRate}
 		g.MaxClockDriftPPM = 0
 		g.ClockRatePPM = ppm
 		for seed := range uint64(200) {
@@ -283,8 +280,8 @@ func TestGenerateConfigValidate(t *testing.T) {
 		{func(g *GenerateConfig) { g.Clients = 0 }, "Clients is 0 and Effects has clock-offset"},
 		{func(g *GenerateConfig) { g.MaxClockDriftPPM = million }, "MaxClockDriftPPM is 1000000"},
 		{func(g *GenerateConfig) { g.MaxClockDriftPPM = 0 }, "Effects has clock-rate, which needs one of them"},
-		{func(g *GenerateConfig) { g.ClockRatePPM = faulttable.MinRate - 1 }, "ClockRatePPM is -990001"},
-		{func(g *GenerateConfig) { g.Effects = []fault.Effect{"latancy"} }, `did you mean "latency"`},
+		{func(g *GenerateConfig) { g.ClockRatePPM = minRate - 1 }, "ClockRatePPM is -990001"},
+		{func(g *GenerateConfig) { g.Effects = []Effect{"latancy"} }, `did you mean "latency"`},
 	} {
 		g := fullConfig()
 		c.change(&g)
@@ -293,22 +290,22 @@ func TestGenerateConfigValidate(t *testing.T) {
 			t.Errorf("got %v, want %q", err, c.want)
 		}
 		// UnsupportedError kinds are omitted, and nothing panics.
-		if err := Validate(Generate(newSeeded(1), g), Limits{g.Clients, g.Until}); err != nil {
+		if err := Generate(newSeeded(1), g).Validate(Limits{g.Clients, g.Until}); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
 func TestGenerateEveryEffect(t *testing.T) {
-	g := GenerateConfig{Effects: []fault.Effect{fault.Latency, fault.Jitter}, Clients: 5, Until: time.Minute, TTL: time.Second, EveryEffect: true}
+	g := GenerateConfig{Effects: []Effect{Latency, Jitter}, Clients: 5, Until: time.Minute, TTL: time.Second, EveryEffect: true}
 	for seed := range uint64(200) {
 		plan := Generate(newSeeded(seed), g)
-		if err := Validate(plan, Limits{Clients: g.Clients, End: g.Until}); err != nil {
+		if err := plan.Validate(Limits{Clients: g.Clients, End: g.Until}); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		// More than 30 are drawn, and those that overlap are dropped.
-		if len(EffectsOf(plan)) != len(g.Effects) || len(plan) < 20 {
-			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), EffectsOf(plan))
+		if len(plan.Effects()) != len(g.Effects) || len(plan) < 20 {
+			t.Fatalf("seed %d: %d faults of kinds %v in 60 leases", seed, len(plan), plan.Effects())
 		}
 	}
 }

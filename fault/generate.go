@@ -1,4 +1,4 @@
-package faultplan
+package fault
 
 import (
 	"cmp"
@@ -6,14 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Chooser is a source of random choices. Choose returns a number in [0, n). Streams are independent
-// of each other.
+// of each other. A sim.Random is a Chooser.
 type Chooser interface {
 	Choose(stream string, n uint64) uint64
 }
@@ -21,7 +17,7 @@ type Chooser interface {
 // GenerateConfig describes the plan to draw.
 type GenerateConfig struct {
 	// Effects are the effects allowed. Order and duplicates are ignored.
-	Effects []fault.Effect
+	Effects []Effect
 	// Clients is the number of clients.
 	Clients int
 	// Until is the length of the safety phase; every fault ends by then.
@@ -51,30 +47,29 @@ type GenerateConfig struct {
 // Validate returns an error if [Generate] cannot draw every effect in g.Effects.
 func (g GenerateConfig) Validate() error {
 	// The upper bounds prevent overflow.
-	if g.Until <= 0 || int64(g.Until) > faulttable.MaxShift {
-		return fmt.Errorf("Until is %s and must be more than 0 and at most %s", g.Until, time.Duration(faulttable.MaxShift))
+	if g.Until <= 0 || int64(g.Until) > maxShift {
+		return fmt.Errorf("Until is %s and must be more than 0 and at most %s", g.Until, time.Duration(maxShift))
 	}
-	if g.TTL <= 0 || int64(g.TTL) > faulttable.MaxShift {
-		return fmt.Errorf("TTL is %s and must be more than 0 and at most %s", g.TTL, time.Duration(faulttable.MaxShift))
+	if g.TTL <= 0 || int64(g.TTL) > maxShift {
+		return fmt.Errorf("TTL is %s and must be more than 0 and at most %s", g.TTL, time.Duration(maxShift))
 	}
-	if g.RequestTimeout < 0 || int64(g.RequestTimeout) > faulttable.MaxShift {
-		return fmt.Errorf("RequestTimeout is %s and must be from 0 to %s", g.RequestTimeout, time.Duration(faulttable.MaxShift))
+	if g.RequestTimeout < 0 || int64(g.RequestTimeout) > maxShift {
+		return fmt.Errorf("RequestTimeout is %s and must be from 0 to %s", g.RequestTimeout, time.Duration(maxShift))
 	}
 	if g.MaxClockDriftPPM < 0 || g.MaxClockDriftPPM >= million {
 		return fmt.Errorf("MaxClockDriftPPM is %d and must be from 0 to %d", g.MaxClockDriftPPM, million-1)
 	}
-	if r := g.ClockRatePPM; r < faulttable.MinRate || r > faulttable.MaxRate {
-		return fmt.Errorf("ClockRatePPM is %d and must be from %d to %d", r, faulttable.MinRate, faulttable.MaxRate)
+	if r := g.ClockRatePPM; r < minRate || r > maxRate {
+		return fmt.Errorf("ClockRatePPM is %d and must be from %d to %d", r, minRate, maxRate)
 	}
 	for _, e := range g.Effects {
-		info := faulttable.Describe(e)
-		if info.Name == "" {
-			return faulttable.Unknown(e)
+		if err := e.Validate(); err != nil {
+			return err
 		}
-		if !info.OnStore() && g.Clients <= 0 {
+		if !e.Info().OnStore() && g.Clients <= 0 {
 			return fmt.Errorf("Clients is %d and Effects has %s, which needs a client", g.Clients, e)
 		}
-		if e == fault.ClockRate && g.MaxClockDriftPPM == 0 && g.ClockRatePPM == 0 {
+		if e == ClockRate && g.MaxClockDriftPPM == 0 && g.ClockRatePPM == 0 {
 			return errors.New("MaxClockDriftPPM and ClockRatePPM are 0 and Effects has clock-rate, which needs one of them")
 		}
 	}
@@ -98,7 +93,7 @@ const planStream = "fault"
 // Each effect draws from its own stream, so adding an effect to g.Effects does not change the faults of
 // the others, unless the plan's only effect was kept as described above. With g.EveryEffect no effect is
 // omitted, and the effects share the number of faults.
-func Generate(c Chooser, g GenerateConfig) fault.Plan {
+func Generate(c Chooser, g GenerateConfig) Plan {
 	candidates := g.candidates(c)
 	if len(candidates) == 0 {
 		return nil
@@ -109,11 +104,11 @@ func Generate(c Chooser, g GenerateConfig) fault.Plan {
 		gen.minCount = min(1+int64(g.Until/g.TTL)/2/int64(len(candidates)), maxPerEffect)
 		gen.maxCount = gen.minCount
 	}
-	var plan fault.Plan
+	var plan Plan
 	for _, cand := range swarm(candidates, gen.keepPercent) {
 		plan = append(plan, gen.faults(cand)...)
 	}
-	Sort(plan)
+	plan.sort()
 	return plan
 }
 
@@ -123,8 +118,8 @@ const maxPerEffect = 1000
 // candidate is one of the Forms of an effect, with its stream. It is included if roll, in
 // [0, 100), is below generator.keepPercent.
 type candidate struct {
-	info faulttable.Info
-	form fault.Fault
+	info Info
+	form Fault
 	draw source
 	roll int64
 }
@@ -133,18 +128,18 @@ func (g GenerateConfig) candidates(c Chooser) (found []candidate) {
 	if g.Validate() != nil {
 		return nil
 	}
-	for _, effect := range fault.Effects() {
+	for _, effect := range Effects() {
 		if !slices.Contains(g.Effects, effect) {
 			continue
 		}
 		// Forms that differ only in their moment are one candidate.
-		for _, form := range slices.CompactFunc(faultinfo.Forms(effect), func(a, b fault.Fault) bool { return a.Nth == b.Nth }) {
+		for _, form := range slices.CompactFunc(effect.Forms(), func(a, b Fault) bool { return a.Nth == b.Nth }) {
 			draw := source{c, planStream + "/" + string(effect)}
 			if form.Nth > 0 {
 				draw.stream += "/nth"
 			}
 			if !g.AtTimesOnly || !form.AtRequest() {
-				found = append(found, candidate{faulttable.Describe(effect), form, draw, draw.below(100)})
+				found = append(found, candidate{effect.Info(), form, draw, draw.below(100)})
 			}
 		}
 	}
@@ -191,11 +186,11 @@ func newGenerator(c Chooser, g GenerateConfig) *generator {
 }
 
 // faults draws all faults of one candidate.
-func (gen *generator) faults(cand candidate) fault.Plan {
-	if cand.form.Effect == fault.ClockRate && !cand.draw.oneIn(3) {
+func (gen *generator) faults(cand candidate) Plan {
+	if cand.form.Effect == ClockRate && !cand.draw.oneIn(3) {
 		return gen.wholeRunRates(cand.draw)
 	}
-	var plan fault.Plan
+	var plan Plan
 	for range gen.minCount + cand.draw.below(gen.maxCount-gen.minCount+1) {
 		plan = gen.addFaults(plan, cand)
 	}
@@ -204,9 +199,9 @@ func (gen *generator) faults(cand candidate) fault.Plan {
 
 // addFaults adds a fault to the plan, sometimes with similar faults on other clients at about the
 // same time. Overlapping faults are dropped.
-func (gen *generator) addFaults(plan fault.Plan, cand candidate) fault.Plan {
+func (gen *generator) addFaults(plan Plan, cand candidate) Plan {
 	draw, first := cand.draw, cand.form
-	if first.Target != fault.Store {
+	if first.Target != Store {
 		first.Target = int(draw.below(int64(gen.Clients)))
 	}
 	first.Duration = gen.duration(draw, first)
@@ -214,7 +209,7 @@ func (gen *generator) addFaults(plan fault.Plan, cand candidate) fault.Plan {
 	gen.resize(draw, &first)
 	gen.pickRequests(cand, &first.Trigger)
 	plan = addIfDisjoint(plan, first)
-	if first.Target == fault.Store || gen.Clients < 2 || !draw.oneIn(4) {
+	if first.Target == Store || gen.Clients < 2 || !draw.oneIn(4) {
 		return plan
 	}
 	for target := range gen.Clients {
@@ -231,32 +226,32 @@ func (gen *generator) addFaults(plan fault.Plan, cand candidate) fault.Plan {
 }
 
 // addIfDisjoint adds a fault unless it overlaps another of the same effect and target.
-func addIfDisjoint(plan fault.Plan, f fault.Fault) fault.Plan {
-	if slices.ContainsFunc(plan, func(g fault.Fault) bool { return overlaps(f, g) }) {
+func addIfDisjoint(plan Plan, f Fault) Plan {
+	if slices.ContainsFunc(plan, func(g Fault) bool { return overlaps(f, g) }) {
 		return plan
 	}
 	return append(plan, f)
 }
 
 // pickRequests draws the requests that a fault applies to.
-func (gen *generator) pickRequests(cand candidate, t *fault.Trigger) {
+func (gen *generator) pickRequests(cand candidate, t *Trigger) {
 	draw := cand.draw
-	classes := [...]fault.Class{
-		fault.AllRequests, fault.AllRequests, fault.AllRequests, fault.AllRequests,
-		fault.Writes, fault.Writes, fault.Reads, fault.Waits,
+	classes := [...]Class{
+		AllRequests, AllRequests, AllRequests, AllRequests,
+		Writes, Writes, Reads, Waits,
 	}
 	if t.Moment != "" {
-		t.Moment = fault.Moment(cand.info.Moments[draw.below(int64(len(cand.info.Moments)))])
+		t.Moment = moments()[draw.below(int64(len(moments())))]
 	}
 	if t.Nth > 0 {
 		t.Nth = 1 + int(draw.below([...]int64{1, 2, 4, 16}[draw.below(4)]))
 		// Most lock bugs show around a write.
-		classes = [...]fault.Class{
-			fault.Writes, fault.Writes, fault.Writes, fault.Writes,
-			fault.Reads, fault.AllRequests, fault.AllRequests, fault.Waits,
+		classes = [...]Class{
+			Writes, Writes, Writes, Writes,
+			Reads, AllRequests, AllRequests, Waits,
 		}
 	}
-	if !gen.NoClasses && (cand.info.ByClass || cand.form.AtRequest()) {
+	if !gen.NoClasses && (cand.info.byClass || cand.form.AtRequest()) {
 		t.Class = classes[source{draw.chooser, draw.stream + "/ops"}.below(8)]
 	}
 }
@@ -277,18 +272,18 @@ func (gen *generator) near(draw source, moment, d time.Duration) time.Duration {
 
 // wholeRunRates draws clock rates that last for the whole run. The worst case is two clocks at
 // opposite extremes: a holder that is slow to stop and a contender that is quick to take over.
-func (gen *generator) wholeRunRates(draw source) fault.Plan {
-	rate := func(target int64, ppm int64) fault.Fault {
-		return fault.Fault{Effect: fault.ClockRate, Target: int(target), Duration: gen.Until, Amount: ppm}
+func (gen *generator) wholeRunRates(draw source) Plan {
+	rate := func(target int64, ppm int64) Fault {
+		return Fault{Effect: ClockRate, Target: int(target), Duration: gen.Until, Amount: ppm}
 	}
 	clients := int64(gen.Clients)
 	first := draw.below(clients)
 	if gen.ClockRatePPM == 0 && clients > 1 && draw.oneIn(2) {
 		second := (first + 1 + draw.below(clients-1)) % clients
 		worst := gen.maxRate()
-		return fault.Plan{rate(first, worst), rate(second, -worst)}
+		return Plan{rate(first, worst), rate(second, -worst)}
 	}
-	plan := fault.Plan{rate(first, gen.rate(draw))}
+	plan := Plan{rate(first, gen.rate(draw))}
 	for other := int64(1); other < clients; other++ {
 		spared := gen.ClockRatePPM != 0 && other == clients-1
 		if !spared && draw.oneIn(2) {

@@ -1,11 +1,7 @@
-package faultplan
+package fault
 
 import (
 	"time"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // maxWholeRunPerMille is the highest probability for a fault that lasts for the whole run.
@@ -105,12 +101,12 @@ func scalePPM(d time.Duration, ppm int64) time.Duration {
 }
 
 // duration draws a Duration that is valid for f and fits in the run.
-func (z sizes) duration(draw source, f fault.Fault) time.Duration {
+func (z sizes) duration(draw source, f Fault) time.Duration {
 	until := z.Until
-	switch faultinfo.Span(f) {
-	case faulttable.Instant:
+	switch f.Span() {
+	case Instant:
 		return 0
-	case faulttable.Recovering:
+	case Recovering:
 		if draw.oneIn(5) {
 			return 0
 		}
@@ -126,22 +122,22 @@ func (z sizes) duration(draw source, f fault.Fault) time.Duration {
 }
 
 // resize draws the Amount, Chance or Idle of a fault whose Duration is set.
-func (z sizes) resize(draw source, f *fault.Fault) {
-	switch info := faulttable.Describe(f.Effect); {
+func (z sizes) resize(draw source, f *Fault) {
+	switch info := f.Effect.Info(); {
 	case f.Chance != 0:
 		f.Chance = z.chance(draw, f.Duration)
-	case info.Unit == faulttable.PerMille:
+	case info.Unit == PerMille:
 		f.Amount = z.chance(draw, f.Duration)
-	case info.Unit == faulttable.PartsPerMillion:
+	case info.Unit == PartsPerMillion:
 		f.Amount = z.rate(draw)
-	case info.IsShift():
+	case info.isShift():
 		f.Amount = z.shift(draw)
-	case info.Unit == faulttable.Nanoseconds && info.Impact == faulttable.Delays:
+	case info.Unit == Nanoseconds && info.Impact == Delays:
 		f.Amount = min(info.MaxAmount, int64(z.latency(draw, f.Duration)))
-	case info.Unit == faulttable.Nanoseconds:
+	case info.Unit == Nanoseconds:
 		f.Amount = min(info.MaxAmount, int64(z.delay(draw)))
 	case f.Moment != "":
-		f.Idle = min(time.Duration(faulttable.MaxDelay), z.idle(draw))
+		f.Idle = min(time.Duration(maxDelay), z.idle(draw))
 	}
 }
 
@@ -193,7 +189,7 @@ func (z sizes) idle(draw source) time.Duration {
 
 // chance draws a probability for a fault of duration d, with a bias toward certainty.
 func (z sizes) chance(draw source, d time.Duration) int64 {
-	n := int64(faulttable.Certain)
+	n := int64(Certain)
 	switch draw.below(4) {
 	case 1:
 		n = 1 + draw.below(20)
@@ -249,7 +245,7 @@ func (z sizes) shift(draw source) int64 {
 	default:
 		d = z.around(draw, z.TTL*time.Duration(1+draw.below(4)))
 	}
-	n := min(int64(d), faulttable.MaxShift)
+	n := min(int64(d), maxShift)
 	if draw.oneIn(2) {
 		return -n
 	}
@@ -257,7 +253,7 @@ func (z sizes) shift(draw source) int64 {
 }
 
 // maxRate returns the largest drift that the lock tolerates.
-func (z sizes) maxRate() int64 { return min(z.MaxClockDriftPPM, -faulttable.MinRate) }
+func (z sizes) maxRate() int64 { return min(z.MaxClockDriftPPM, -minRate) }
 
 // rate returns the configured clock rate, or draws one within the lock's tolerance, biased toward
 // the extremes.

@@ -1,23 +1,20 @@
-package faultinfo
+package fault
 
 import (
 	"strings"
 	"testing"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 func TestEffectTable(t *testing.T) {
-	seen := make(map[fault.Effect]bool)
-	groups := make(map[faulttable.Group]bool)
-	for _, g := range faulttable.Groups() {
+	seen := make(map[Effect]bool)
+	groups := make(map[Group]bool)
+	for _, g := range Groups() {
 		groups[g] = true
 	}
-	for _, k := range fault.Effects() {
-		info := faulttable.Describe(k)
-		if info.Name != string(k) || seen[k] {
-			t.Errorf("%s: described as %q, seen before: %v", k, info.Name, seen[k])
+	for _, k := range Effects() {
+		info := k.Info()
+		if info.Effect != k || seen[k] {
+			t.Errorf("%s: described as %q, seen before: %v", k, info.Effect, seen[k])
 		}
 		seen[k] = true
 		if !groups[info.Group] {
@@ -26,23 +23,23 @@ func TestEffectTable(t *testing.T) {
 		if info.Summary == "" || strings.ContainsAny(info.Summary, "\n") || strings.HasSuffix(info.Summary, ".") {
 			t.Errorf("%s: summary %q is not one line without a full stop", k, info.Summary)
 		}
-		if len(Forms(k)) == 0 || info.Impact == 0 {
+		if len(k.Forms()) == 0 || info.Impact == 0 {
 			t.Errorf("%s has no form or no impact", k)
 		}
-		for _, f := range Forms(k) {
-			var back fault.Fault
+		for _, f := range k.Forms() {
+			var back Fault
 			if err := back.UnmarshalText([]byte(f.String())); err != nil || back != f {
 				t.Errorf("%s is read back as %s: %v", f, back, err)
 			}
-			if Noun(f) == "" || Begins(f) == "" || strings.Contains(Begins(f)+Ends(f), "{") {
-				t.Errorf("%s has the words %q, %q, %q", f, Noun(f), Begins(f), Ends(f))
+			if f.Effect.Noun() == "" || f.DescribeStart() == "" || strings.Contains(f.DescribeStart()+f.DescribeEnd(), "{") {
+				t.Errorf("%s has the words %q, %q, %q", f, f.Effect.Noun(), f.DescribeStart(), f.DescribeEnd())
 			}
 		}
-		if (info.Unit == faulttable.NoUnit) != (info.MaxAmount == 0) || info.MinAmount > info.MaxAmount {
+		if (info.Unit == NoUnit) != (info.MaxAmount == 0) || info.MinAmount > info.MaxAmount {
 			t.Errorf("%s: unit %q with amounts from %d to %d", k, info.Unit, info.MinAmount, info.MaxAmount)
 		}
 	}
-	if faulttable.Describe("weather").Name != "" {
+	if Effect("weather").Info().Effect != "" {
 		t.Error("an effect that does not exist is described")
 	}
 }
@@ -54,9 +51,9 @@ func TestWords(t *testing.T) {
 		"error-reply store reads 2.5%": "rejects 2.5% of its reads; serves requests again",
 		"clock-offset c0 -3s":          "has its wall clock set 3s back; has its wall clock set right",
 	} {
-		var f fault.Fault
+		var f Fault
 		err := f.UnmarshalText([]byte(line))
-		if got := Begins(f) + "; " + Ends(f); err != nil || got != want {
+		if got := f.DescribeStart() + "; " + f.DescribeEnd(); err != nil || got != want {
 			t.Errorf("%s: %q, %v", line, got, err)
 		}
 	}

@@ -1,15 +1,14 @@
-package faultplan_test
+package fault_test
 
 import (
 	"fmt"
 	"time"
 
 	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultplan"
 )
 
 func ExampleParseEffects() {
-	kinds, err := faultplan.ParseEffects("process,clock-jump", fault.Effects())
+	kinds, err := fault.ParseEffects("process,clock-jump", fault.Effects())
 	fmt.Println(kinds, err)
 	// Output:
 	// [clock-jump pause suspend crash] <nil>
@@ -26,7 +25,7 @@ func (m lcg) Choose(stream string, n uint64) uint64 {
 }
 
 func ExampleGenerate() {
-	plan := faultplan.Generate(lcg{}, faultplan.GenerateConfig{
+	plan := fault.Generate(lcg{}, fault.GenerateConfig{
 		Effects:          []fault.Effect{fault.ClockRate, fault.Pause, fault.LoseReply},
 		Clients:          3,
 		Until:            time.Minute,
@@ -41,7 +40,7 @@ func ExampleGenerate() {
 	// 22.91s +1.825s lose-reply c0 writes 75%
 }
 
-func ExampleShrink() {
+func ExamplePlan_Shrink() {
 	plan, err := fault.Parse(`
 		3.141s  +27.182s latency c1 1.414s
 		7.123s  +17.312s pause c0
@@ -62,7 +61,7 @@ func ExampleShrink() {
 		}
 		return paused && lost
 	}
-	fmt.Print(faultplan.Shrink(plan, 1000, stillFails))
+	fmt.Print(plan.Shrink(1000, stillFails))
 	// Output:
 	// 0s +1ms lose-reply c2 100%
 	// 0s +10.5s pause c0

@@ -1,12 +1,12 @@
-package faulttable
+package fault
 
 import (
 	"fmt"
 	"strings"
 )
 
-// UnknownWord returns a one-line error that lists the accepted words.
-func UnknownWord(what, word string, accepted []string) error {
+// unknownWord returns a one-line error that lists the accepted words.
+func unknownWord(what, word string, accepted []string) error {
 	hint := ""
 	if near := Nearest(word, accepted); near != "" {
 		hint = fmt.Sprintf("; did you mean %q?", near)
@@ -14,11 +14,8 @@ func UnknownWord(what, word string, accepted []string) error {
 	return fmt.Errorf("unknown %s %q%s (accepted: %s)", what, word, hint, strings.Join(accepted, ", "))
 }
 
-// Unknown returns the error for an effect that is not in the table.
-func Unknown[E ~string](effect E) error { return UnknownWord("effect", string(effect), Names()) }
-
 // Nearest returns the first word with the smallest edit distance to given, or "" if more than half
-// of given would have to change.
+// of given would have to change. It suggests a correction for the mistyped name of an effect or a probe.
 func Nearest(given string, words []string) string {
 	const longest = 64 // longer input is not a typo
 	if given == "" || len(given) > longest {
@@ -52,4 +49,12 @@ func editDistance(a, b string) int {
 		}
 	}
 	return row[len(b)]
+}
+
+// names converts values to strings.
+func names[T ~string](values []T) (words []string) {
+	for _, v := range values {
+		words = append(words, string(v))
+	}
+	return words
 }

@@ -1,4 +1,4 @@
-package faulttable
+package fault
 
 import "testing"
 
@@ -21,16 +21,16 @@ func TestParseRate(t *testing.T) {
 		{"1000%", 10_000_000},
 		{"-99%", -990_000},
 	} {
-		if got, err := ParseRate(c.given); err != nil || got != c.want {
-			t.Errorf("ParseRate(%q) = %d, %v, want %d", c.given, got, err, c.want)
+		if got, err := parseRate(c.given); err != nil || got != c.want {
+			t.Errorf("parseRate(%q) = %d, %v, want %d", c.given, got, err, c.want)
 		}
 	}
 	for _, given := range []string{
 		"", "5", "%", "ppm", "+%", "-ppm", ".5%", "5.%", "5 %", "five%", "1.23456%", "1.5ppm", "--5%", "+-5%",
 		"5.-1%", "1_0%", "1e2%", "1000.1%", "-99.1%", "99999999999999999999%", "0x5%", "5.1.1%", "5%%", "5.5",
 	} {
-		if got, err := ParseRate(given); err == nil {
-			t.Errorf("ParseRate(%q) = %d, want an error", given, got)
+		if got, err := parseRate(given); err == nil {
+			t.Errorf("parseRate(%q) = %d, want an error", given, got)
 		}
 	}
 }

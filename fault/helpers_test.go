@@ -1,14 +1,10 @@
-package faultplan
+package fault
 
 import (
 	"hash/fnv"
 	"time"
 
 	"pgregory.net/rapid"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // seeded is a Chooser with an independent splitmix64 generator per stream.
@@ -45,35 +41,35 @@ func (d rapidChooser) Choose(stream string, n uint64) uint64 {
 }
 
 // drawFault draws any fault that is valid on its own.
-func drawFault(t *rapid.T) fault.Fault {
-	effect := rapid.SampledFrom(fault.Effects()).Draw(t, "kind")
-	info := faulttable.Describe(effect)
-	f := rapid.SampledFrom(faultinfo.Forms(effect)).Draw(t, "form")
-	if f.Target != fault.Store {
+func drawFault(t *rapid.T) Fault {
+	effect := rapid.SampledFrom(Effects()).Draw(t, "kind")
+	info := effect.Info()
+	f := rapid.SampledFrom(effect.Forms()).Draw(t, "form")
+	if f.Target != Store {
 		f.Target = rapid.IntMin(0).Draw(t, "target")
 	}
 	f.Start = time.Duration(rapid.Int64Min(0).Draw(t, "start"))
 	room := int64(1<<63-1) - int64(f.Start)
-	switch faultinfo.Span(f) {
-	case faulttable.Lasting:
+	switch f.Span() {
+	case Lasting:
 		if room == 0 {
 			f.Start--
 			room++
 		}
 		f.Duration = time.Duration(rapid.Int64Range(1, room).Draw(t, "duration"))
-	case faulttable.Recovering:
+	case Recovering:
 		f.Duration = time.Duration(rapid.Int64Range(0, room).Draw(t, "duration"))
 	}
-	if info.Unit != faulttable.NoUnit {
+	if info.Unit != NoUnit {
 		f.Amount = rapid.Int64Range(info.MinAmount, info.MaxAmount).
 			Filter(func(n int64) bool { return n != 0 || info.MinAmount == 0 }).Draw(t, "amount")
 	}
-	if info.ByClass || f.AtRequest() {
-		classes := []fault.Class{fault.Reads, fault.Writes, fault.Waits, fault.LockRequests, fault.WorkRequests, fault.ChosenRequests, fault.AllRequests}
+	if info.byClass || f.AtRequest() {
+		classes := []Class{Reads, Writes, Waits, LockRequests, WorkRequests, ChosenRequests, AllRequests}
 		f.Class = rapid.SampledFrom(classes).Draw(t, "ops")
 	}
 	if f.Chance > 0 {
-		f.Chance = rapid.Int64Range(0, faulttable.Certain).Draw(t, "chance")
+		f.Chance = rapid.Int64Range(0, Certain).Draw(t, "chance")
 		f.Every = f.Chance == 0
 	}
 	if f.Nth > 0 {
@@ -85,7 +81,7 @@ func drawFault(t *rapid.T) fault.Fault {
 // fullConfig returns a configuration that supports every kind.
 func fullConfig() GenerateConfig {
 	return GenerateConfig{
-		Effects:          fault.Effects(),
+		Effects:          Effects(),
 		Clients:          5,
 		Until:            2 * time.Minute,
 		TTL:              10 * time.Second,
@@ -95,6 +91,6 @@ func fullConfig() GenerateConfig {
 }
 
 // makeFault returns a fault with the given fields. It keeps the rows of tables short.
-func makeFault(e fault.Effect, target int, t fault.Trigger, d time.Duration, amount int64) fault.Fault {
-	return fault.Fault{Effect: e, Target: target, Trigger: t, Duration: d, Amount: amount}
+func makeFault(e Effect, target int, t Trigger, d time.Duration, amount int64) Fault {
+	return Fault{Effect: e, Target: target, Trigger: t, Duration: d, Amount: amount}
 }

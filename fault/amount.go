@@ -1,4 +1,4 @@
-package faulttable
+package fault
 
 import (
 	"fmt"
@@ -13,8 +13,8 @@ type Range struct {
 	MinAmount, MaxAmount int64
 }
 
-func shifts() Range { return Range{Nanoseconds, -MaxShift, MaxShift} }
-func delays() Range { return Range{Nanoseconds, 1, MaxDelay} }
+func shifts() Range { return Range{Nanoseconds, -maxShift, maxShift} }
+func delays() Range { return Range{Nanoseconds, 1, maxDelay} }
 
 // Unit is the unit of an Amount.
 type Unit string
@@ -28,44 +28,33 @@ const (
 )
 
 const (
-	// MaxShift bounds offsets and jumps, so that those of a run add up without overflow.
-	MaxShift = 10 * 365 * 24 * int64(time.Hour)
-	// MaxDelay bounds delays and ages.
-	MaxDelay = 24 * int64(time.Hour)
-	// MinRate is the error of the slowest clock, in parts per million: 0.01 times true speed.
-	MinRate = -990_000
-	// MaxRate is the error of the fastest clock, in parts per million: 11 times true speed.
-	MaxRate = 10_000_000
-	// Certain is a probability of one.
-	Certain = 1000
+	// maxShift bounds offsets and jumps, so that those of a run add up without overflow.
+	maxShift = 10 * 365 * 24 * int64(time.Hour)
+	// maxDelay bounds delays and ages.
+	maxDelay = 24 * int64(time.Hour)
+	// minRate is the error of the slowest clock, in parts per million: 0.01 times true speed.
+	minRate = -990_000
+	// maxRate is the error of the fastest clock, in parts per million: 11 times true speed.
+	maxRate = 10_000_000
 )
 
-// IsShift reports whether the amount is the error of a wall clock, which may have either sign.
-func (r Range) IsShift() bool { return r == shifts() }
+// Certain is a probability of one, per mille.
+const Certain = 1000
 
-// Format returns an amount with its unit, and with its sign if it can have either.
-func (r Range) Format(n int64) string {
-	sign := ""
+// isShift reports whether the amount is the error of a wall clock, which may have either sign.
+func (r Range) isShift() bool { return r == shifts() }
+
+// format is like [Unit.Format], but shows the sign of an amount that can have either.
+func (r Range) format(n int64) string {
 	if r.MinAmount < 0 && n > 0 {
-		sign = "+"
+		return "+" + r.Unit.Format(n)
 	}
-	switch r.Unit {
-	case Nanoseconds:
-		return sign + time.Duration(n).String()
-	case PerMille:
-		return Percent(n)
-	}
-	return sign + strconv.FormatInt(n, 10) + string(r.Unit)
+	return r.Unit.Format(n)
 }
 
-// Percent formats a probability per mille, so that 25 is "2.5%".
-func Percent(perMille int64) string {
-	return strings.TrimSuffix(fmt.Sprintf("%d.%d", perMille/10, perMille%10), ".0") + "%"
-}
-
-// Bounds describes the valid amounts, for an error message.
-func (r Range) Bounds() string {
-	bounds := r.Format(r.MinAmount) + " to " + r.Format(r.MaxAmount)
+// bounds describes the valid amounts, for an error message.
+func (r Range) bounds() string {
+	bounds := r.format(r.MinAmount) + " to " + r.format(r.MaxAmount)
 	switch {
 	case r.Unit == NoUnit:
 		return "none"
@@ -75,11 +64,23 @@ func (r Range) Bounds() string {
 	return bounds
 }
 
-// Parse parses an amount in this unit. Without a unit it parses a duration.
+// Format returns an amount with its unit. A probability is shown in percent, so that 25 per mille is "2.5%".
+func (u Unit) Format(n int64) string {
+	switch u {
+	case Nanoseconds:
+		return time.Duration(n).String()
+	case PerMille:
+		return strings.TrimSuffix(fmt.Sprintf("%d.%d", n/10, n%10), ".0") + "%"
+	}
+	return strconv.FormatInt(n, 10) + string(u)
+}
+
+// Parse parses an amount in this unit, such as "80ms", "2.5%" or "-200ppm". A clock rate may also be
+// given in percent. Without a unit it parses a duration.
 func (u Unit) Parse(word string) (int64, error) {
 	switch u {
 	case PartsPerMillion:
-		return ParseRate(word)
+		return parseRate(word)
 	case PerMille:
 		return parseDecimal(word, "%", 1)
 	}
@@ -87,10 +88,10 @@ func (u Unit) Parse(word string) (int64, error) {
 	return int64(d), err
 }
 
-// ParseRate parses a clock drift in percent or parts per million and returns parts per million:
+// parseRate parses a clock drift in percent or parts per million and returns parts per million:
 // "+5%" is 50000, "-200ppm" is -200, "0.02%" is 200. It rejects fractions of a ppm and rates that
 // are out of range for a clock fault.
-func ParseRate(s string) (int64, error) {
+func parseRate(s string) (int64, error) {
 	unit, places := "%", 4
 	if strings.HasSuffix(s, "ppm") {
 		unit, places = "ppm", 0
@@ -98,8 +99,8 @@ func ParseRate(s string) (int64, error) {
 		return 0, fmt.Errorf("%q is not a rate, such as +5%% or -200ppm", s)
 	}
 	n, err := parseDecimal(s, unit, places)
-	if n < MinRate || n > MaxRate {
-		return 0, fmt.Errorf("rate %q is out of range (%dppm to %+dppm)", s, MinRate, MaxRate)
+	if n < minRate || n > maxRate {
+		return 0, fmt.Errorf("rate %q is out of range (%dppm to %+dppm)", s, minRate, maxRate)
 	}
 	return n, err
 }

@@ -1,12 +1,8 @@
-package faultplan
+package fault
 
 import (
 	"slices"
 	"time"
-
-	"github.com/lockproof/lockproof/fault"
-	"github.com/lockproof/lockproof/internal/faultinfo"
-	"github.com/lockproof/lockproof/internal/faulttable"
 )
 
 // Shrink returns a minimal plan for which stillFails returns true: as few faults as it can find,
@@ -18,22 +14,21 @@ import (
 // values are tried first, and the search stops within 5% of the minimum. Effects, targets and signs
 // never change.
 //
-// stillFails must be deterministic. It is called at most budget times, first with the given plan
-// and never twice with the same plan. Every candidate is sorted and valid within the clients and
-// end time that the given plan uses. The result is the given plan or one for which stillFails
-// returned true.
+// stillFails must be deterministic. It is called at most budget times, first with p and never
+// twice with the same plan. Every candidate is sorted and valid within the clients and end time
+// that p uses. The result is p or a plan for which stillFails returned true.
 //
-// The given plan is returned unchanged if it is invalid even when sorted, if it does
-// not fail, or if budget is not positive.
-func Shrink(plan fault.Plan, budget int, stillFails func(fault.Plan) bool) fault.Plan {
+// Shrink returns a copy of p if p is invalid even when sorted, if it does not fail,
+// or if budget is not positive.
+func (p Plan) Shrink(budget int, stillFails func(Plan) bool) Plan {
 	s := &shrinker{
-		limits: tightLimits(plan),
+		limits: tightLimits(p),
 		budget: budget,
 		fails:  stillFails,
 		seen:   make(map[string]bool),
 	}
-	if !s.accept(plan) {
-		return slices.Clone(plan)
+	if !s.accept(p) {
+		return slices.Clone(p)
 	}
 	for s.changed = true; s.changed && s.budget > 0; {
 		s.changed = false
@@ -43,12 +38,12 @@ func Shrink(plan fault.Plan, budget int, stillFails func(fault.Plan) bool) fault
 		}
 	}
 	result := slices.Clone(s.best)
-	Sort(result)
+	result.sort()
 	return result
 }
 
 // tightLimits returns the narrowest limits within which plan can be valid.
-func tightLimits(plan fault.Plan) Limits {
+func tightLimits(plan Plan) Limits {
 	var l Limits
 	for _, f := range plan {
 		// If Target+1 overflows, the plan fails validation.
@@ -61,21 +56,21 @@ func tightLimits(plan fault.Plan) Limits {
 type shrinker struct {
 	limits Limits
 	budget int
-	fails  func(fault.Plan) bool
+	fails  func(Plan) bool
 	seen   map[string]bool
 	// best is the simplest plan that failed. Its faults keep their indexes while they are modified,
 	// so it may be unsorted.
-	best    fault.Plan
+	best    Plan
 	changed bool
 }
 
 // accept tries a plan and makes it the best one if it fails. A plan that was
 // tried before is not run again.
-func (s *shrinker) accept(candidate fault.Plan) bool {
+func (s *shrinker) accept(candidate Plan) bool {
 	sorted := slices.Clone(candidate)
-	Sort(sorted)
+	sorted.sort()
 	text := sorted.String()
-	if s.budget <= 0 || s.seen[text] || Validate(sorted, s.limits) != nil {
+	if s.budget <= 0 || s.seen[text] || sorted.Validate(s.limits) != nil {
 		return false
 	}
 	s.seen[text] = true
@@ -102,7 +97,7 @@ func (s *shrinker) dropFaults() {
 }
 
 // alter tries the best plan with one fault changed.
-func (s *shrinker) alter(i int, change func(*fault.Fault)) bool {
+func (s *shrinker) alter(i int, change func(*Fault)) bool {
 	candidate := slices.Clone(s.best)
 	change(&candidate[i])
 	return s.accept(candidate)
@@ -111,30 +106,30 @@ func (s *shrinker) alter(i int, change func(*fault.Fault)) bool {
 // simplify changes the numbers of one fault.
 func (s *shrinker) simplify(i int) {
 	was := s.best[i]
-	reduce := func(current, least int64, steps []int64, set func(*fault.Fault, int64)) {
-		lower(current, least, steps, func(n int64) bool { return s.alter(i, func(f *fault.Fault) { set(f, n) }) })
+	reduce := func(current, least int64, steps []int64, set func(*Fault, int64)) {
+		lower(current, least, steps, func(n int64) bool { return s.alter(i, func(f *Fault) { set(f, n) }) })
 	}
-	shorten := func(f *fault.Fault, d int64) { f.Duration = time.Duration(d) }
-	if faultinfo.Span(was) == faulttable.Lasting {
+	shorten := func(f *Fault, d int64) { f.Duration = time.Duration(d) }
+	if was.Span() == Lasting {
 		least := minDuration(int64(was.Duration))
 		reduce(int64(was.Duration), least, timeSteps(), shorten)
-		reduce(int64(s.best[i].Duration), least, timeSteps(), func(f *fault.Fault, d int64) {
+		reduce(int64(s.best[i].Duration), least, timeSteps(), func(f *Fault, d int64) {
 			f.Start, f.Duration = f.End()-time.Duration(d), time.Duration(d)
 		})
 	} else { // it takes effect at its start, so a later start is no simpler
 		reduce(int64(was.Duration), 0, timeSteps(), shorten)
 	}
 	size, least, steps := max(was.Amount, -was.Amount), int64(1), countSteps()
-	if faulttable.Describe(was.Effect).Unit == faulttable.Nanoseconds {
+	if was.Effect.Info().Unit == Nanoseconds {
 		least, steps = minDuration(size), timeSteps()
 	}
-	reduce(size, least, steps, func(f *fault.Fault, n int64) { f.Amount = was.Amount / size * n })
-	random := was.Chance != 0 && was.Chance != faulttable.Certain
-	if random && !s.alter(i, func(f *fault.Fault) { f.Chance = faulttable.Certain }) {
-		reduce(was.Chance, 1, countSteps(), func(f *fault.Fault, n int64) { f.Chance = n })
+	reduce(size, least, steps, func(f *Fault, n int64) { f.Amount = was.Amount / size * n })
+	random := was.Chance != 0 && was.Chance != Certain
+	if random && !s.alter(i, func(f *Fault) { f.Chance = Certain }) {
+		reduce(was.Chance, 1, countSteps(), func(f *Fault, n int64) { f.Chance = n })
 	}
-	reduce(int64(was.Idle), 0, timeSteps(), func(f *fault.Fault, d int64) { f.Idle = time.Duration(d) })
-	reduce(int64(was.Nth), 1, countSteps(), func(f *fault.Fault, n int64) { f.Nth = int(n) })
+	reduce(int64(was.Idle), 0, timeSteps(), func(f *Fault, d int64) { f.Idle = time.Duration(d) })
+	reduce(int64(was.Nth), 1, countSteps(), func(f *Fault, n int64) { f.Nth = int(n) })
 	s.roundStart(i)
 }
 
@@ -142,7 +137,7 @@ func (s *shrinker) simplify(i int) {
 func (s *shrinker) roundStart(i int) {
 	start := int64(s.best[i].Start)
 	move := func(to int64) bool {
-		return s.alter(i, func(f *fault.Fault) { f.Start = time.Duration(to) })
+		return s.alter(i, func(f *Fault) { f.Start = time.Duration(to) })
 	}
 	if start == 0 || move(0) {
 		return
