@@ -47,7 +47,7 @@ var layers = []layer{
 	{dir: "internal/subjects", only: []string{"internal/redact", "internal/live/lastwords", "lock", "history", "locktest/subject"}, external: true},
 	{dir: "sim", only: []string{"lock", "fault"}},
 	{dir: "internal/wire/simlog", only: []string{"lock", "fault", "internal/wire", "sim"}},
-	{dir: "internal/live", only: []string{"internal", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},
+	{dir: "internal/live", only: []string{"internal", "internal/live", "lock", "fault", "internal/wire", "history", "locktest/subject", "internal/subjects"}},
 	{dir: "internal/workload/timing", only: []string{}},
 	// Scripts act and the driver records. Neither may judge, so neither may import linearizability.
 	{dir: "internal/executor/script", only: []string{"fault", "history", "internal/workload/timing"}},
