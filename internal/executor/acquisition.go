@@ -173,10 +173,10 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 	// attempt. If there is to be no further attempt, it sets the state to Done.
 	goesOn := func(err error) (again bool) {
 		a.update(func(s *Status) {
-			// "limited" means that the library has waited only for a limited time, and has then
-			// reported that the lock is held. A user who wants to block would call it again.
-			limited := !a.options.Try && errors.Is(err, lock.ErrHeld)
-			again = (a.persist || limited) && ctx.Err() == nil
+			// timedOut means that the library has waited only for a limited time, and has then reported that
+			// the lock is held. A user who wants to block would call it again.
+			timedOut := !a.options.Try && errors.Is(err, lock.ErrHeld)
+			again = (a.persist || timedOut) && ctx.Err() == nil
 			if !s.Canceled {
 				s.Err = err
 			}
@@ -199,12 +199,12 @@ func (a *Acquisition) acquire(ctx context.Context, c *call.Client) {
 }
 
 // attempt calls the lock's acquire once, and moves to the state Holding if the lock is granted. If
-// the generator cancels this attempt, the parameter "stop" is called too. That function must
+// the generator cancels this attempt, the stop parameter is called too. That function must
 // prevent further attempts.
 func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
-	// Status.Asked must remain the start of the first attempt. The variable "earlier" saves that
-	// time, and is 0 if this attempt is the first.
-	var earlier time.Duration
+	// Status.Asked must remain the start of the first attempt. firstAsked saves that time, and is 0 if
+	// this attempt is the first.
+	var firstAsked time.Duration
 	// Thread.Do calls this function when the acquire begins, and passes a function that cancels the
 	// acquire. Store that in a.cancel, where the method Cancel finds it.
 	began := func(giveUp func()) {
@@ -214,9 +214,9 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		}
 		a.mu.Lock()
 		canceled := a.status.Canceled
-		earlier = a.status.Asked
+		firstAsked = a.status.Asked
 		a.cancel = cancel
-		a.status.Asked = cmp.Or(earlier, a.d.Now())
+		a.status.Asked = cmp.Or(firstAsked, a.d.Now())
 		a.mu.Unlock()
 		// If the generator called Cancel before a.cancel was set, that call could not cancel the
 		// acquire. So cancel it now.
@@ -236,7 +236,7 @@ func (a *Acquisition) attempt(ctx context.Context, stop func()) error {
 		s.State = Holding
 		s.Times = g.State().Times
 		s.Err = nil
-		s.Asked = cmp.Or(earlier, s.Asked)
+		s.Asked = cmp.Or(firstAsked, s.Asked)
 		_, s.Renewable = g.Lease().(subject.Renewer)
 		_, s.Closable = a.client.Locker().(subject.Closer)
 		if bounded {
@@ -456,13 +456,13 @@ func (a *Acquisition) makeCalls(ctx context.Context, c *call.Client) {
 			a.cancel = nil
 			a.grant = cmp.Or(shared, a.grant)
 			more = len(a.queue) > 0
-			s.returned(next, err)
+			s.noteReturn(next, err)
 		})
 	}
 }
 
-// The method "returned" updates s after a call on the lease has returned err.
-func (s *Status) returned(made call.Invocation, err error) {
+// noteReturn updates s after a call on the lease has returned err.
+func (s *Status) noteReturn(made call.Invocation, err error) {
 	unreleased := err != nil && !errors.Is(err, lock.ErrLost)
 	switch made.Op {
 	case history.OpAsk:

@@ -11,28 +11,15 @@
 //
 // # Terms
 //
+// docs/reference/glossary.md has the terms that users meet. Package world describes the two worlds,
+// true time and the forms of a subject. All times in this package are true times, unless a comment
+// says otherwise.
+//
 //   - A generator is the Play function of a RunSpec. It may look at what has happened so far to
 //     choose its next action, but it decides no verdict.
 //   - The checker is package linearizability.
-//   - A world is where the clients run: either the simulator, or the live world, which has a real
-//     server and a proxy between the server and each client. See package world.
-//   - True time is the time of the world, which no fault changes. Each client also has a clock of
-//     its own, which faults may make wrong. All times in this package are true times, unless a
-//     comment says otherwise.
-//   - A program is a subject that runs in a process of its own and is called through an adapter.
-//     All that the executor knows about a program's leases comes from the program's messages.
-//   - An application is a subject that is an unmodified executable with a lock inside it. Its
-//     clients are called replicas. The replica that holds the lock is the leader, and a replica
-//     that waits for the lock is a standby.
-//   - An external subject is a program, an application, or a Go library that opens its own
-//     connections to a real server. Every other subject sends its requests through a lock.Store
-//     that the executor provides.
-//   - A random run has many clients, whose calls and faults are drawn from a seed. Its plan is the
-//     list of those faults. A campaign is a series of random runs with different seeds.
-//   - In a probe, the victim is client 0, at which the fault is aimed. The contender is client 1,
-//     which competes with the victim for the lock.
-//   - A fault fires when it begins to have an effect. A fault that is aimed at a certain request is
-//     first armed, and fires only when that request comes.
+//   - A fault fires when it begins to have an effect, and is healed when it has ended. A fault that
+//     is aimed at a certain request is first armed, and fires only when that request comes.
 //
 // # Generators
 //

@@ -29,8 +29,7 @@ import (
 // A Driver is safe for concurrent use by the goroutines that its Go method starts. All its times
 // are true times, which no clock fault affects.
 type Driver struct {
-	// The embedded "stage" is the world together with its running clients. A later run may reuse
-	// the stage.
+	// stage is the world together with its running clients. A later run may reuse the stage.
 	*stage
 	subject  subjects.Subject
 	scenario scenario.Scenario
@@ -42,13 +41,13 @@ type Driver struct {
 	// counter.
 	names *atomic.Int64
 
-	// The mutex "faults" guards the fields below.
-	faults sync.Mutex
+	// faultsMu guards the fields below.
+	faultsMu sync.Mutex
 	// firings lists the faults that were given to Inject and have fired.
 	firings []sim.Firing
-	// The field "healed" is the time by which the faults of the scenario's plan are over. It is 0
-	// until the method PlayPlan sets it.
-	healed time.Duration
+	// healedAt is the time by which the faults of the scenario's plan are over. It is 0 until the
+	// method PlayPlan sets it.
+	healedAt time.Duration
 }
 
 // World returns the world in which the run is played.
@@ -205,7 +204,7 @@ func (d *Driver) simulated() bool { return scenario.Simulated(d.scenario.Backend
 // Baseline lets a benchmark time a bare write to the store, for comparison with an acquire. It
 // opens a connection through the proxy of client 0, and creates a new record.
 //
-// Each call of the returned function "write" makes one conditional write (a compare-and-swap) to
+// Each call of the returned write function makes one conditional write (a compare-and-swap) to
 // that record, without any lock library. The caller must call hangUp to close the connection. If
 // the backend offers no conditional write, the error wraps errors.ErrUnsupported.
 func (d *Driver) Baseline() (write func() error, hangUp func(), err error) {

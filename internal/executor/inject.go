@@ -16,20 +16,20 @@ import (
 // Inject starts the fault f now. If f is aimed at a request, Inject only arms f, and f fires when
 // that request comes. The history shows when f fired and when it ended.
 //
-// The fault lasts until the caller calls the returned function "end". Further calls of "end" do
-// nothing. A fault that is over as soon as it has fired (see fault.Fault.EndsAtOnce) ends by itself.
+// The fault lasts until the caller calls end. Further calls of end do nothing. A fault that is over
+// as soon as it has fired (see fault.Fault.EndsAtOnce) ends by itself.
 //
-// The function "fired" is called when the fault fires. It may be nil, and must not block.
+// onFire is called when the fault fires. It may be nil, and must not block.
 //
 // If the world cannot inject f, the error says why and wraps errors.ErrUnsupported.
-func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err error) {
-	// "firing" is the fault's index in d.firings while the fault is active, and -1 otherwise. It is
-	// guarded by d.faults.
+func (d *Driver) Inject(f fault.Fault, onFire func()) (end func() error, err error) {
+	// firing is the fault's index in d.firings while the fault is active, and -1 otherwise. It is
+	// guarded by d.faultsMu.
 	firing := -1
-	// The function "ended" records the end of the fault, if the fault is active.
-	ended := func() {
-		d.faults.Lock()
-		defer d.faults.Unlock()
+	// recordEnd records the end of the fault, if the fault is active.
+	recordEnd := func() {
+		d.faultsMu.Lock()
+		defer d.faultsMu.Unlock()
 		if firing >= 0 {
 			d.firings[firing].Until = d.Now()
 			firing = -1
@@ -37,30 +37,30 @@ func (d *Driver) Inject(f fault.Fault, fired func()) (end func() error, err erro
 		}
 	}
 	stop, err := d.world.Inject(f, func() {
-		d.faults.Lock()
+		d.faultsMu.Lock()
 		firing = len(d.firings)
 		d.firings = append(d.firings, sim.Firing{Fault: f, At: d.Now(), Until: world.Forever})
 		d.Note(faultEvent(&f, history.Invoke))
-		d.faults.Unlock()
+		d.faultsMu.Unlock()
 		if f.EndsAtOnce() {
-			ended()
+			recordEnd()
 		}
-		if fired != nil {
-			fired()
+		if onFire != nil {
+			onFire()
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
 	return sync.OnceValue(func() error {
-		defer ended()
+		defer recordEnd()
 		// If the fault hit a replica, record the end of the fault before stop() lifts it. The order
 		// matters because the checker counts a time limit from the replica's first request after the
 		// fault. For example, a paused replica may send a request the moment it resumes. If the end
 		// were recorded after stop(), that request would seem to lie within the pause, and the
 		// checker would overlook it.
 		if d.subject.Application != nil && f.Target != fault.Store {
-			ended()
+			recordEnd()
 		}
 		return stop()
 	}), nil
@@ -95,9 +95,9 @@ func (d *Driver) PlayPlan(delay time.Duration) (healed time.Duration) {
 		d.Sleep(healed - d.Now())
 		healed = max(healed, d.Now())
 	}
-	d.faults.Lock()
-	defer d.faults.Unlock()
-	d.healed = healed
+	d.faultsMu.Lock()
+	defer d.faultsMu.Unlock()
+	d.healedAt = healed
 	return healed
 }
 
@@ -108,9 +108,9 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if !d.Sleep(f.Start - d.Now()) {
 		return nil
 	}
-	// The context "armed" is canceled when the fault fires. So a sleep on that context lasts until
-	// the fault has fired.
-	armed, fired := context.WithCancel(d.ctx)
+	// untilFired is canceled when the fault fires. So a sleep on that context lasts until the fault
+	// has fired.
+	untilFired, fired := context.WithCancel(d.ctx)
 	defer fired()
 	end, err := d.Inject(f, fired)
 	if err != nil {
@@ -120,14 +120,14 @@ func (d *Driver) playFault(f fault.Fault, deadline time.Duration) error {
 	if f.Nth > 0 {
 		// The fault is aimed at one request, the one with the number f.Nth, and fires only when that
 		// request comes. Wait for that, and count the fault's duration from then.
-		_ = d.rt.Sleep(armed, deadline-d.Now())
+		_ = d.rt.Sleep(untilFired, deadline-d.Now())
 		until = d.Now() + f.Duration
 		// If the fault loses a request or a reply of an external subject, keep the fault until the
 		// deadline. The client is then waiting on a connection that stays silent, and should have to
 		// notice the loss by its own timeout. Ending the fault would reset that connection, and so tell
 		// the client at once that something was lost.
 		//
-		// The variable "lost" recognizes such a fault by two facts. It has no duration of its own
+		// The condition below recognizes such a fault by two facts. It has no duration of its own
 		// (fault.Fault.Span). Yet it is not over once it has fired (fault.Fault.EndsAtOnce), because the
 		// client goes on waiting.
 		if lost := f.Span() == fault.Instant && !f.EndsAtOnce(); lost && world.External(d.subject) {

@@ -33,21 +33,21 @@ type Lab struct {
 	// the run fails with sim.ErrStuck. Zero means the default of sim.Config.
 	StuckAfter time.Duration
 
-	// Every live run holds the mutex "using" while it uses the server. Most runs hold it for
+	// Every live run holds serverMu while it uses the server. Most runs hold it for
 	// reading. A run whose fault hits the server holds it exclusively, because that fault would
 	// disturb every other run.
-	using sync.RWMutex
+	serverMu sync.RWMutex
 
-	// A run holds the mutex "opening" while it checks which server is open, and opens another if
+	// A run holds openMu while it checks which server is open, and opens another if
 	// necessary.
-	opening sync.Mutex
+	openMu sync.Mutex
 	// server is the open server, or nil.
 	server *world.Server
 	// openedFor has the settings with which the server was opened.
 	openedFor labKey
-	// "starts" is a semaphore that limits how many runs start their clients at the same time,
+	// startSlots is a semaphore that limits how many runs start their clients at the same time,
 	// because starting a process takes much CPU time.
-	starts chan struct{}
+	startSlots chan struct{}
 
 	// mu guards idle.
 	mu sync.Mutex
@@ -56,7 +56,7 @@ type Lab struct {
 }
 
 // maxStarts is how many runs may start their clients at the same time. It is the capacity of
-// Lab.starts. With a limit of 1, a client that hangs at its start would block all other runs.
+// Lab.startSlots. With a limit of 1, a client that hangs at its start would block all other runs.
 const maxStarts = 2
 
 // A labKey has the settings that affect how a server is opened. Runs with equal keys can use the
@@ -165,26 +165,26 @@ func (lab *Lab) runSim(ctx context.Context, s RunSpec) error {
 // runLive waits until s may use the open server, and plays s against it.
 func (lab *Lab) runLive(ctx context.Context, s RunSpec) error {
 	disturbsServer := s.Fault.Target == fault.Store
-	using := lab.using.RLocker()
+	using := lab.serverMu.RLocker()
 	if disturbsServer {
-		using = &lab.using
+		using = &lab.serverMu
 	}
 	using.Lock()
 	defer using.Unlock()
 
-	// Take a place in the semaphore lab.starts, and keep it until the clients have warmed up.
+	// Take a place in the semaphore lab.startSlots, and keep it until the clients have warmed up.
 	// st.play then calls the function that is passed to it below, which frees the place.
-	lab.starts <- struct{}{}
+	lab.startSlots <- struct{}{}
 	st, err := lab.liveStage(ctx, s)
 	if err != nil {
-		<-lab.starts
+		<-lab.startSlots
 		return err
 	}
 	if disturbsServer {
 		// The fault will also break the connections of the idle clients, so they cannot be reused.
 		defer lab.StopIdle()
 	}
-	err = st.play(ctx, s, &liveNames, func() { <-lab.starts })
+	err = st.play(ctx, s, &liveNames, func() { <-lab.startSlots })
 	return errors.Join(err, lab.putAway(st, s, err == nil && !st.abandoned.Load()))
 }
 
@@ -235,7 +235,7 @@ func (lab *Lab) putAway(st *stage, s RunSpec, reusable bool) error {
 	// The next run on this stage warms up only client 0, because the other clients are warm already.
 	//
 	// A reused client 0 is warm too, but is warmed up again to keep the Lab from overloading the
-	// host. A run keeps its place in the semaphore lab.starts during its warm-up. On a busy host the
+	// host. A run keeps its place in the semaphore lab.startSlots during its warm-up. On a busy host the
 	// warm-up takes long, so other runs have to wait before they start.
 	st.cold = []int{0}
 	lab.mu.Lock()
@@ -251,7 +251,7 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 	lab.mu.Lock()
 	defer lab.mu.Unlock()
 	for i, st := range slices.Backward(lab.idle) {
-		if at != Fresh && st.shared == (at == Shared) && !st.world.(*world.Live).Failed() {
+		if at != Fresh && st.sharesProcesses == (at == Shared) && !st.world.(*world.Live).Failed() {
 			lab.idle = slices.Delete(lab.idle, i, i+1)
 			return st
 		}
@@ -262,8 +262,8 @@ func (lab *Lab) takeIdle(at Placement) *stage {
 // open makes sure that lab.server suits s. If the open server was opened with other settings, open
 // closes it and opens a new one.
 func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
-	lab.opening.Lock()
-	defer lab.opening.Unlock()
+	lab.openMu.Lock()
+	defer lab.openMu.Unlock()
 	key := labKey{backend: s.Scenario.Backend, realServer: s.Subject.RealServer, expiresKeys: s.Subject.BucketTTL}
 	if s.Subject.BucketTTL || !s.Subject.RealServer {
 		key.ttl = s.Scenario.TTL
@@ -275,7 +275,7 @@ func (lab *Lab) open(ctx context.Context, s RunSpec) (err error) {
 		return err
 	}
 	lab.openedFor = key
-	lab.starts = make(chan struct{}, maxStarts)
+	lab.startSlots = make(chan struct{}, maxStarts)
 	lab.server, err = world.OpenServer(ctx, s.Subject, s.Scenario, lab.Backends)
 	return redact.FromProcess().Error(err)
 }

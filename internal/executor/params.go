@@ -22,8 +22,8 @@ import (
 // during the run.
 const liveNoticeSlack = 500 * time.Millisecond
 
-// The method "params" returns the checker's parameters, as far as they follow from the scenario and
-// the subject. The argument "end" is the length of the history.
+// params returns the checker's parameters, as far as they follow from the scenario and the subject.
+// The end argument is the length of the history.
 func (d *Driver) params(end time.Duration) history.Params {
 	s := d.scenario
 	promises := d.calls.Promises()
@@ -86,13 +86,13 @@ func (r *Result) allowForFaults() {
 }
 
 // allowForHost adds to r.Params the stalls and the timer delays of the host on which a live run
-// took place. The argument "since" is the true time at which the history begins. In r.Params, the
+// took place. origin is the true time at which the history begins. In r.Params, the
 // times of the stalls count from that moment.
-func (r *Result) allowForHost(facts world.Facts, since time.Duration) {
+func (r *Result) allowForHost(facts world.Facts, origin time.Duration) {
 	p := &r.Params
 	for _, s := range facts.Stalls {
-		if s.To > since {
-			p.Stalls = append(p.Stalls, history.Stall{From: max(0, s.From-since), To: s.To - since})
+		if s.To > origin {
+			p.Stalls = append(p.Stalls, history.Stall{From: max(0, s.From-origin), To: s.To - origin})
 		}
 	}
 	p.Lateness = facts.Lateness
@@ -199,8 +199,8 @@ func intervalOf(f fault.Fault, from, to time.Duration) history.Interval {
 // reached the store. A client also counts as disturbed while it connects at the start of the run,
 // after a crash, and after a call of its Close method.
 func untilConnected(p *history.Params, h history.Events) []history.Interval {
-	// "causes" lists the intervals after which a client may have to connect. The first is the start
-	// of the run, for all clients. The loop below adds each crash and each call of Close.
+	// causes lists the intervals after which a client may have to connect. The first is the start of
+	// the run, for all clients. The loop below adds each crash and each call of Close.
 	causes := append([]history.Interval{{Client: -1}}, p.Disturbed...)
 	// responses has, for each client, the times at which it is known to have reached the store.
 	responses := make([][]time.Duration, p.Clients)

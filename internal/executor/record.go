@@ -43,10 +43,10 @@ func (d *Driver) Record(since time.Duration, locks []string, stuck bool) *Result
 		Requests:      d.Log(since),
 		Oracle:        d.calls.Oracle,
 	}
-	d.faults.Lock()
+	d.faultsMu.Lock()
 	r.Firings = slices.Concat(facts.Planned, d.firings)
-	r.Params.HealAt = min(d.healed, end)
-	d.faults.Unlock()
+	r.Params.HealAt = min(d.healedAt, end)
+	d.faultsMu.Unlock()
 	r.countFrom(since, end)
 
 	// Tell the checker what it must excuse. These functions are in params.go.

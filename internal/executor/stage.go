@@ -65,9 +65,9 @@ type stage struct {
 	calls *call.Run
 	// The notifier changed wakes the goroutines that wait in Driver.Until.
 	changed notifier
-	// The field shared reports whether the clients run in the same child processes as the clients
-	// of other stages. It is set if RunSpec.Placement is [Shared].
-	shared bool
+	// sharesProcesses reports whether the clients run in the same child processes as the clients of
+	// other stages. It is set if RunSpec.Placement is [Shared].
+	sharesProcesses bool
 	// cold lists the clients that need a warm-up before the next run.
 	cold []int
 	// abandoned is set by Driver.Abandon. The stage is then not reused.
@@ -82,7 +82,7 @@ type stage struct {
 // newStage returns a stage for the run that s describes. It calls the function create to make the
 // world. The clients do not start until stage.play is called.
 func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *stage, err error) {
-	st = &stage{clients: make([]clientState, s.Scenario.Clients), shared: s.Placement == Shared}
+	st = &stage{clients: make([]clientState, s.Scenario.Clients), sharesProcesses: s.Placement == Shared}
 	c := world.Config{
 		Subject:  s.Subject,
 		Scenario: s.Scenario,
@@ -108,8 +108,8 @@ func newStage(s RunSpec, create func(world.Config) (world.World, error)) (st *st
 }
 
 // play starts the clients that are not running, warms up those in s.cold unless spec.Cold is set,
-// and runs the generator. It calls ready() between the warm-up and the generator. The parameter
-// "names" is the counter with which Driver.NewLock numbers its locks.
+// and runs the generator. It calls ready() between the warm-up and the generator. The names
+// parameter is the counter with which Driver.NewLock numbers its locks.
 func (s *stage) play(ctx context.Context, spec RunSpec, names *atomic.Int64, ready func()) error {
 	d := &Driver{stage: s, subject: spec.Subject, scenario: spec.Scenario, names: names, ctx: ctx}
 	var played error
@@ -142,9 +142,8 @@ type clientState struct {
 	// queued has the tasks that were given to stage.Once while the client was down. The client's
 	// next process starts them.
 	queued []Task
-	// The field always is the task that was given to stage.Always, or nil. Every new process runs
-	// that task.
-	always Task
+	// alwaysTask is the task that was given to stage.Always, or nil. Every new process runs that task.
+	alwaysTask Task
 }
 
 // A process is one life of a client, from its start until it crashes or is stopped. It need not be
@@ -176,7 +175,7 @@ func (p *process) Run(ctx context.Context) {
 	}
 	state := &p.stage.clients[p.Env().Client]
 	queued := state.queued
-	always := state.always
+	always := state.alwaysTask
 	state.process = p
 	state.queued = nil
 	p.stage.mu.Unlock()
@@ -212,7 +211,7 @@ func (s *stage) Once(client int, task Task) {
 func (s *stage) Always(client int, task Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clients[client].always = task
+	s.clients[client].alwaysTask = task
 	s.clients[client].process.start(task)
 }
 

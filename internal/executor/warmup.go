@@ -33,7 +33,7 @@ var ErrBypassed = errors.New("the lock is granted without the client's proxy, so
 const warmUpTime = 2 * limits.StartupTime
 
 // WarmUp makes each of the given clients acquire and release a lock of its own, so that the client
-// has connected and loaded its code. The argument "outage" says for how much longer active faults
+// has connected and loaded its code. The outage argument says for how much longer active faults
 // may keep a client from the server. It is 0 if no fault is active.
 //
 // If the warm-up of a client fails (see firstTurn), the error wraps ErrSetup. If the backend has a
@@ -101,7 +101,7 @@ func (d *Driver) firstTurn(a *Acquisition, limit time.Duration, disturbed bool) 
 // a new lock without waiting. An acquire that waits may retry forever and so hide the store's
 // error, whereas a try returns the error.
 //
-// The result "works" is true if the try and its release succeeded. Another attempt at the warm-up
+// It reports whether the try and its release succeeded. Another attempt at the warm-up
 // is then worthwhile.
 func (d *Driver) whyNoGrant(a *Acquisition) (works bool, _ error) {
 	const text = "a single client cannot acquire the lock without faults"

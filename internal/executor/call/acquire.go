@@ -66,7 +66,7 @@ func (t *Thread) acquire(ctx context.Context, s Invocation) (g *Grant, err error
 	return g, err
 }
 
-// callDo calls the locker's Do method, which acquires the lock, runs the function "body", and
+// callDo calls the locker's Do method, which acquires the lock, runs the body function, and
 // releases the lock. The history shows an ordinary acquire and an ordinary release.
 func (a *acquireCall) callDo(body func(*Grant)) error {
 	var g *Grant
@@ -293,12 +293,12 @@ func (a *acquireCall) granted(lease subject.Lease) *Grant {
 	c.mu.Lock()
 	a.ended = true
 	if !c.dead {
-		g.from = c.run.add(e)
+		g.heldSince = c.run.add(e)
 		// Leave g.lastPoll at 0 for a program's lease. A poll ignores any state of the lease that
 		// is older than g.lastPoll. The program wrote its first report about the lease before the
 		// grant was recorded here, so with g.lastPoll set to now, that report would be ignored.
 		if _, remote := lease.(subjects.Remote); !remote {
-			g.lastPoll = g.from
+			g.lastPoll = g.heldSince
 		}
 		c.grants[lease] = g
 	}

@@ -63,9 +63,9 @@ type Grant struct {
 	// requests counts the store requests of the acquire, and of the renewals that follow it.
 	requests *requestCounter
 
-	// "read" has the values that the holder last read from the protected resource. Only the
-	// holder's thread uses this field.
-	read counters
+	// lastRead has the values that the holder last read from the protected resource. Only the holder's
+	// thread uses this field.
+	lastRead counters
 	// dataWrites counts how often the holder has set the data that is stored with the lock. Only
 	// the holder's thread uses it.
 	dataWrites int64
@@ -85,19 +85,19 @@ type Grant struct {
 // A hold is what has been recorded so far about the time in which a grant is valid. The code that
 // updates it is in hold.go.
 type hold struct {
-	// "from" is the true time at which the hold began, or last resumed after an expiry.
-	from time.Duration
-	// "until" is the lease's deadline as of the last poll, on the client's clock.
-	until time.Duration
-	// "bounded" reports that the lease has a deadline. Without a deadline, "until" has no meaning.
-	bounded bool
+	// heldSince is the true time at which the hold began, or last resumed after an expiry.
+	heldSince time.Duration
+	// lastDeadline is the lease's deadline as of the last poll, on the client's clock.
+	lastDeadline time.Duration
+	// hasDeadline reports that the lease has a deadline. Otherwise lastDeadline has no meaning.
+	hasDeadline bool
 	// lastPoll is the true time at which the lease's state was last read. For a program's lease, it
 	// is the time of the program's report; see leaseSnapshot.at.
 	lastPoll time.Duration
-	// "confirmed" is used only for a program's lease. It is the time, on the client's clock, of the
-	// latest query to which the program's lock library answered that the lease is valid.
-	// Grant.Refresh records each such answer, and uses this field to avoid recording one twice.
-	confirmed time.Duration
+	// confirmedAt is used only for a program's lease. It is the time, on the client's clock, of the
+	// latest query to which the program's lock library answered that the lease is valid. Grant.Refresh
+	// records each such answer, and uses this field to avoid recording one twice.
+	confirmedAt time.Duration
 	// expired reports that the deadline has passed. The flag is cleared if the lease becomes valid
 	// again.
 	expired bool
@@ -172,8 +172,8 @@ func (c *Client) NewThread() *Thread {
 // Env returns the client's index, runtime, clocks and settings. The caller must not modify them.
 func (c *Client) Env() *subject.Env { return &c.env }
 
-// Choose returns a random number in [0, n) that is derived from the run's seed. The parameter
-// "stream" names the kind of choice. Each name has its own sequence of numbers, so that making more
+// Choose returns a random number in [0, n) that is derived from the run's seed. The stream
+// parameter names the kind of choice. Each name has its own sequence of numbers, so that making more
 // choices of one kind does not change the choices of another.
 func (c *Client) Choose(stream string, n uint64) uint64 { return c.m.Choose(stream, n) }
 

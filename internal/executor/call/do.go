@@ -45,17 +45,17 @@ func (t *Thread) Do(ctx context.Context, s Invocation) (*Grant, error) {
 		// If the holder has reentered the lock, the inner lease must be released first.
 		var innerErr error
 		if g.inner != nil {
-			_, innerErr = t.change(ctx, Invocation{Op: history.OpLeave, Grant: g})
+			_, innerErr = t.changeLease(ctx, Invocation{Op: history.OpLeave, Grant: g})
 		}
 		return nil, cmp.Or(t.release(ctx, g), innerErr)
 	case history.OpExtend, history.OpReenter, history.OpLeave, history.OpDowngrade, history.OpRepeat:
-		return t.change(ctx, s)
+		return t.changeLease(ctx, s)
 	case history.OpRead:
-		return nil, g.access(func() { g.read = t.c.run.resource.read(g.event) })
+		return nil, g.access(func() { g.lastRead = t.c.run.resource.read(g.event) })
 	case history.OpWrite:
 		// The holder writes back what it last read, plus one. Copy those values now, because the
-		// write may reach the resource only after the holder's next read has replaced g.read.
-		read := g.read
+		// write may reach the resource only after the holder's next read has replaced g.lastRead.
+		read := g.lastRead
 		return nil, g.access(func() { t.c.run.resource.write(g.event, read) })
 	case history.OpExpire:
 		g.abandon()
@@ -82,14 +82,14 @@ func (g *Grant) callEvent(op history.Op, phase history.Phase) history.Event {
 	return history.Event{Client: g.event.Client, Lock: g.event.Lock, Grant: g.event.Grant, Op: op, Phase: phase}
 }
 
-// The method "change" makes one of these calls on the lease of s.Grant:
+// changeLease makes one of these calls on the lease of s.Grant:
 //
 //   - OpExtend renews the lease.
 //   - OpRepeat releases the lease once more.
 //   - OpReenter acquires the lock a second time. The result is called the inner lease.
 //   - OpLeave releases the inner lease.
 //   - OpDowngrade turns an exclusive lease into a shared one. Only this call returns a grant.
-func (t *Thread) change(ctx context.Context, s Invocation) (*Grant, error) {
+func (t *Thread) changeLease(ctx context.Context, s Invocation) (*Grant, error) {
 	g := s.Grant
 	// A Grant can keep only one inner lease, so skip the reentry if g has one already. For example,
 	// the caller canceled an earlier reentry and now tries again, but the earlier one succeeded

@@ -7,6 +7,9 @@
 // from its start until it crashes, and a [Thread] is one of its goroutines. A successful acquire
 // returns a [Grant].
 //
+// The checker looks for holds that overlap, so the history must show exactly when each hold ends.
+// Its times are true times; see package world.
+//
 // # Terms
 //
 //   - Most calls are recorded as two events. The first, called the invoke, marks the start of the
@@ -16,17 +19,10 @@
 //   - A process number (history.Event.Process) identifies a sequence of calls that do not overlap.
 //     Each Thread records its calls under such a number. The number has nothing to do with the
 //     processes of the operating system.
-//   - The checker is package linearizability, which judges the history after the run.
-//   - A hold is the time in which a client believes that it holds the lock. The checker looks for
-//     holds that overlap, so the history must show exactly when each hold ends.
 //   - To poll a grant is to read the state of its lease and to record any change; see hold.go.
-//   - True time is the time of the world in which the clients run, which no fault changes. The
-//     history is in true time. Each client also has a clock of its own, which faults may make
-//     wrong.
 //   - A locker is one client's instance of the lock library (subject.Locker).
 //   - A close is a call of the locker's Close method, which releases all the locker's leases.
-//   - A program is a subject that runs in a process of its own and is called through an adapter.
-//     Its leases are called remote (subjects.Remote). This package cannot read the state of a
-//     remote lease. It knows only the program's last report, which is a message with that state and
-//     a time.
+//   - A remote lease (subjects.Remote) is that of a program; see package world. This package cannot
+//     read the state of a remote lease. It knows only the program's last report, which is a message
+//     with that state and a time.
 package call

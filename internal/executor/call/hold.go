@@ -40,8 +40,8 @@ import (
 type leaseSnapshot struct {
 	// The true time at which the snapshot was taken.
 	now time.Duration
-	// The true time that the snapshot describes. For a lease in this process, it equals the field
-	// "now". For a remote lease, it is the time of the program's last report. The state in the
+	// The true time that the snapshot describes. For a lease in this process, it equals the now
+	// field. For a remote lease, it is the time of the program's last report. The state in the
 	// snapshot is never older than this time.
 	at time.Duration
 	// The lease's deadline, on the client's clock. It has no meaning unless bounded is true.
@@ -132,7 +132,7 @@ func (g *Grant) update(v leaseSnapshot) bool {
 	}
 	resumed := g.apply(v)
 	live := !g.ended
-	until := g.until
+	until := g.lastDeadline
 	rearm := g.watch.Rearm
 	g.c.mu.Unlock()
 	// The simulated world has a timer that polls the lease at its deadline. That timer stopped when
@@ -148,7 +148,7 @@ func (g *Grant) update(v leaseSnapshot) bool {
 func (g *Grant) nextExpiry() (until time.Duration, ok bool) {
 	g.c.mu.Lock()
 	defer g.c.mu.Unlock()
-	return g.until, g.bounded && g.holds()
+	return g.lastDeadline, g.hasDeadline && g.holds()
 }
 
 // apply records the changes to the hold that the snapshot v shows. It reports whether an expired
@@ -177,7 +177,7 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 		// The hold is marked as expired, but the program now reports the lease as valid and without
 		// a deadline. So the hold resumes. This happens, for example, when a former leader is
 		// elected again; see askAfterLoss.
-		g.bounded = false
+		g.hasDeadline = false
 		g.resume()
 	}
 	if v.lost {
@@ -207,8 +207,8 @@ func (g *Grant) apply(v leaseSnapshot) (resumed bool) {
 // resumption at the time of this poll.
 func (g *Grant) applyValidity(v leaseSnapshot) (resumed bool) {
 	// Remember the old deadline, and whether the lease had a deadline at all.
-	before, was := g.until, g.bounded
-	g.until, g.bounded = v.until, true
+	before, was := g.lastDeadline, g.hasDeadline
+	g.lastDeadline, g.hasDeadline = v.until, true
 	end, ended := g.c.m.ReachedAt(v.until, v.at)
 	if !ended {
 		g.c.run.deadlines[g.c.index%2].Store(true)
@@ -251,8 +251,8 @@ func (g *Grant) expire(at time.Duration) {
 // afterwards, and the lease may have become valid in between.
 func (g *Grant) resume() {
 	g.expired = false
-	g.from = max(g.from, g.c.run.now())
-	g.record(g.from, history.OpResume)
+	g.heldSince = max(g.heldSince, g.c.run.now())
+	g.record(g.heldSince, history.OpResume)
 }
 
 // record adds an event about the hold at the given true time, or at the beginning of the hold if
@@ -260,14 +260,14 @@ func (g *Grant) resume() {
 // zero.
 func (g *Grant) record(at time.Duration, op history.Op) {
 	e := g.eventOf(op, history.Info)
-	g.c.run.addAt(max(at, g.from), e)
+	g.c.run.addAt(max(at, g.heldSince), e)
 }
 
 // recordLoss records that the lock told the holder of a loss. The exact moment is unknown, so the
 // event has two true times, which are the two parameters. Until the first, the holder certainly
 // knew of no loss. By the second, the holder had certainly been told.
 func (g *Grant) recordLoss(since, at time.Duration) {
-	since, at = max(since, g.from), max(at, g.from)
+	since, at = max(since, g.heldSince), max(at, g.heldSince)
 	e := g.eventOf(history.OpLost, history.Info)
 	if since < at {
 		e.NotBefore = int64(since)

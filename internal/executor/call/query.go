@@ -27,7 +27,7 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	}
 	err := r.Check(ctx)
 	// A program can answer in two ways: from what it already knows, or by asking its lock library.
-	// "confirmed" is the time of the latest query to which the library itself answered that the
+	// confirmed is the time of the latest query to which the library itself answered that the
 	// lease is valid. It is 0 if there has been no such answer.
 	confirmed := r.Report().Confirmed
 	g.poll()
@@ -39,9 +39,9 @@ func (g *Grant) Refresh(ctx context.Context) error {
 	defer g.c.mu.Unlock()
 	// Record the library's answer as an OpAsk event, unless an earlier Refresh has done so. The
 	// checker takes the event as proof that the current hold lasted until the time of the query. So
-	// ignore a query from before that hold began (g.from).
-	if g.holds() && confirmed > g.confirmed && began >= g.from {
-		g.confirmed = confirmed
+	// ignore a query from before that hold began (g.heldSince).
+	if g.holds() && confirmed > g.confirmedAt && began >= g.heldSince {
+		g.confirmedAt = confirmed
 		e := g.eventOf(history.OpAsk, history.OK)
 		e.TTL = 1 // a positive TTL means valid; the real time left is unknown
 		e.NotBefore = int64(began)

@@ -42,12 +42,12 @@ func (g *Grant) beginRelease(process int) bool {
 	}
 	e := g.eventOf(history.OpRelease, history.Invoke)
 	e.Process = process
-	g.c.run.addAt(max(v.at, g.from), e)
+	g.c.run.addAt(max(v.at, g.heldSince), e)
 	return true
 }
 
 // recordRelease records the return of a release whose invoke was recorded by beginRelease. The
-// parameter "requests" is the number of requests that the release sent to the store, or 0 if that
+// requests parameter is the number of requests that the release sent to the store, or 0 if that
 // number is unknown.
 //
 // That number is left out of the event if the release was irregular, which means that it began

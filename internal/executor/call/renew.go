@@ -53,7 +53,7 @@ func (c *Client) RenewReturned(l subject.Lease, err error, lost bool) {
 	})
 }
 
-// recordRenewal finds the grant of l, and passes it to the function "record" while holding c.mu. It
+// recordRenewal finds the grant of l, and passes it to the record function while holding c.mu. It
 // then polls the grant. It does nothing if l has no known grant, or if the client has crashed.
 func (c *Client) recordRenewal(l subject.Lease, record func(*Grant)) {
 	c.mu.Lock()
@@ -113,7 +113,7 @@ func (g *Grant) renewReturned(phase history.Phase, detail string) {
 		// requests does not show what a renewal costs.
 		g.recordRenew(phase, detail, 0)
 	default:
-		g.recordRenew(phase, detail, g.requests.since(g.renewal.start, g.renewal.requestsBefore))
+		g.recordRenew(phase, detail, g.requests.countSince(g.renewal.start, g.renewal.requestsBefore))
 	}
 	g.forgetIfDone()
 }
@@ -135,7 +135,7 @@ func (g *Grant) recordRenew(phase history.Phase, detail string, requests int32) 
 	if r, ok := g.lease.(subjects.Remote); ok {
 		// Use the time that the program has reported. But keep the history in order: the event must
 		// not come before the previous renewal event, or before the beginning of the hold.
-		g.renewal.reportedAt = max(g.renewal.reportedAt, g.from, g.reportedRenewal(r.Report(), phase))
+		g.renewal.reportedAt = max(g.renewal.reportedAt, g.heldSince, g.reportedRenewal(r.Report(), phase))
 		g.c.run.addAt(g.renewal.reportedAt, e)
 		return
 	}

@@ -28,8 +28,8 @@ import (
 type requestCounter struct {
 	// The embedded integer is the number of requests so far.
 	atomic.Int32
-	// The field health tells whether the server was slow during the call. A lock repeats requests
-	// that time out, so the count may then be too high.
+	// health tells whether the server was slow during the call. A lock repeats requests that time out,
+	// so the count may then be too high.
 	health *serverHealth
 	// The true time at which the call began.
 	from time.Duration
@@ -44,10 +44,10 @@ type requestCounter struct {
 	shared bool
 	// onWrite, if set, is called just before each CompareAndSwap of the lock's record.
 	onWrite func()
-	// The field "answered" is set whenever a CompareAndSwap of the lock's record succeeds or
-	// conflicts, and is nil until then. It has the key and the revision that this write expected.
+	// lastAnswered is set whenever a CompareAndSwap of the lock's record succeeds or conflicts, and is
+	// nil until then. It has the key and the revision that this write expected.
 	// countingStore.CompareAndSwap uses it to recognize another copy of the same write.
-	answered atomic.Pointer[version]
+	lastAnswered atomic.Pointer[version]
 }
 
 // A version identifies one revision of one key.
@@ -68,17 +68,17 @@ func (a *serverHealth) countRequests(ctx context.Context) (context.Context, *req
 
 // sent returns the number of requests that the call has sent. If a slow server may have caused
 // extra requests, sent returns 0, which the checker takes to mean that the number is unknown.
-func (n *requestCounter) sent() int32 { return n.since(n.from, 0) }
+func (n *requestCounter) sent() int32 { return n.countSince(n.from, 0) }
 
-// The method "since" returns the number of requests of an operation that shares n with an earlier
-// call, as a renewal does with its acquire. The parameter "from" is the true time at which the
-// operation began, and the parameter "before" is the value that n had at that time. The result is 0
-// if a slow server may have caused extra requests.
-func (n *requestCounter) since(from time.Duration, before int32) int32 {
-	if !n.health.healthySince(from) {
+// countSince returns the number of requests of an operation that shares n with an earlier call, as
+// a renewal does with its acquire. began is the true time at which the operation began, and initial
+// is the value that n had at that time. The result is 0 if a slow server may have caused extra
+// requests.
+func (n *requestCounter) countSince(began time.Duration, initial int32) int32 {
+	if !n.health.healthySince(began) {
 		return 0
 	}
-	return n.Load() - before
+	return n.Load() - initial
 }
 
 // A serverHealth tracks whether a real server has recently left a request without a response.
@@ -216,8 +216,8 @@ func (s countingStore) CompareAndSwap(ctx context.Context, key string, old lock.
 	// sends a second copy, which succeeds or conflicts. Either way, the record no longer has
 	// revision 5. So when the first copy ends without a response, it can no longer be applied.
 	if err == nil || errors.Is(err, lock.ErrConflict) {
-		n.answered.Store(&version{key, old})
-	} else if v := n.answered.Load(); v == nil || *v != (version{key, old}) {
+		n.lastAnswered.Store(&version{key, old})
+	} else if v := n.lastAnswered.Load(); v == nil || *v != (version{key, old}) {
 		n.observeWrite(err)
 	}
 	return rev, err

@@ -26,7 +26,7 @@ type counters struct {
 	// fenced is the counter that checks fencing tokens. It rejects an access whose token is less
 	// than counters.token.
 	fenced int64
-	// The field token is the greatest fencing token that any read has carried.
+	// token is the greatest fencing token that any read has carried.
 	//
 	// It would not be enough to raise the token at writes. For example, the former holder c0 and the
 	// new holder c1 have both read the value 7. c1 has not written yet, so c0's write of 8 would be

@@ -22,7 +22,7 @@ type Run struct {
 	fail func(error)
 	// resource is what holders read and write under the lock.
 	resource *resource
-	// The field health tracks whether a real server has recently failed to respond to a request.
+	// health tracks whether a real server has recently failed to respond to a request.
 	health serverHealth
 	// deadlines records whether a lease has told its holder when it will end. Element 0 is for the
 	// clients with an even index, and element 1 for the others, which may run a second subject.

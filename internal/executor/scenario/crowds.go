@@ -33,14 +33,14 @@ const (
 	fleet
 )
 
-// The method population draws from the scenario's seed whether the run is a crowd, a fleet or
-// neither. The parameter p has the subject's promises.
+// drawPopulation draws from the scenario's seed whether the run is a crowd, a fleet or neither. The
+// parameter p has the subject's promises.
 //
 // Both kinds of large run test whether a holder keeps its lease while many other clients are
 // active. Not every lock guarantees that. One that does says so with the promise p.MaxRoundTrip: "a
 // holder keeps its lease, whatever other clients do, if its round trips take at most this long". So
 // only a subject with that promise gets large runs; see copesWithDistance.
-func (s Scenario) population(p history.Promises) population {
+func (s Scenario) drawPopulation(p history.Promises) population {
 	if s.Workload.Crowd == 0 || !s.copesWithDistance(p) || !Simulated(s.Backend) {
 		return ordinary
 	}
@@ -68,7 +68,7 @@ func (s Scenario) withCrowd(subject subjects.Subject) Scenario {
 		s.AskedFor = nil
 	}
 	s.Leases = nil
-	kind := s.population(s.Promises(subject))
+	kind := s.drawPopulation(s.Promises(subject))
 	if kind != ordinary {
 		s.AskedFor = &Size{s.Clients, s.Locks}
 		r := sim.NewRandom(s.Seed)

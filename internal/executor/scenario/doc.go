@@ -19,15 +19,12 @@
 //
 // # Terms
 //
-//   - Clients are numbered from 0, and are named c0, c1 and so on.
 //   - A turn is one cycle of a client: it waits ("thinks"), acquires a lock, holds it and releases
 //     it. The [Workload] says how long these parts of a turn last, and how likely each variation
 //     is.
 //   - The plan is the list of faults that a run injects, with their times.
 //   - A [Variant] selects how the simulated store and network behave.
 //   - A [Behavior] makes one simulated client depart from the usual turns.
-//   - A promise is a guarantee that a subject claims, such as the longest outage that a holder
-//     survives; see history.Promises.
 //   - To draw a value is to choose it pseudo-randomly from the seed. The seed gives many independent
 //     streams of numbers, each with a name such as "crowd". Each kind of choice takes its numbers
 //     from a stream of its own, so adding a draw to one stream does not change the other choices.

@@ -152,7 +152,7 @@ func (s Scenario) drawVariant(subject subjects.Subject) *Variant {
 	if subject.Preemptible && r.Choose("world/preempt", 3) == 0 {
 		v.PreemptEvery = 20 + int(r.Choose("world/preempt", 200))
 	}
-	switch p := s.Promises(subject); s.population(p) {
+	switch p := s.Promises(subject); s.drawPopulation(p) {
 	case crowd:
 		v.Clients = s.drawCrowd(p, subject.SharedMode)
 	case fleet:

@@ -9,4 +9,4 @@ const (
 var CommonPromises = commonPromises
 
 // Permille returns the value of a setting that is a probability.
-func (s WorkloadSetting) Permille(w *Workload) uint64 { return *s.chance(w) }
+func (s WorkloadSetting) Permille(w *Workload) uint64 { return *s.chanceField(w) }

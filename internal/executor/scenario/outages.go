@@ -26,7 +26,7 @@ const outageSeeds = 10
 // each is meant to come close to it.
 func (s Scenario) drawOutages(p history.Promises) (plan fault.Plan) {
 	// A fleet, which is a run in which each client has a lock of its own, gets a different plan.
-	if s.population(p) == fleet {
+	if s.drawPopulation(p) == fleet {
 		return s.drawHeldMessages(p)
 	}
 	r := sim.NewRandom(s.Seed)

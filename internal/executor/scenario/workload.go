@@ -94,9 +94,9 @@ func (w Workload) validate() error {
 		}
 	}
 	for _, s := range WorkloadSettings() {
-		if s.chance != nil && *s.chance(&w) > 1000 {
+		if s.chanceField != nil && *s.chanceField(&w) > 1000 {
 			return fmt.Errorf("workload: %s_permille %d must be between 0 and 1000",
-				strings.ReplaceAll(s.Name, "-", "_"), *s.chance(&w))
+				strings.ReplaceAll(s.Name, "-", "_"), *s.chanceField(&w))
 		}
 	}
 	return nil
@@ -111,64 +111,64 @@ type WorkloadSetting struct {
 	// SelfTest marks a setting that is meant for testing the reference lock. The help for users
 	// does not list such a setting.
 	SelfTest bool
-	// The field "duration" is nil unless the setting is a duration. It returns a pointer to the
-	// setting's field in a Workload.
-	duration func(*Workload) *Duration
-	// The field "chance" is like the field "duration", for a setting that is a probability.
-	chance func(*Workload) *uint64
+	// durationField is nil unless the setting is a duration. It returns a pointer to the setting's
+	// field in a Workload.
+	durationField func(*Workload) *Duration
+	// chanceField is like durationField, for a setting that is a probability.
+	chanceField func(*Workload) *uint64
 }
 
 // WorkloadSettings returns a setting for every field of Workload.
 func WorkloadSettings() []WorkloadSetting {
 	return []WorkloadSetting{
 		{Name: "hold", Usage: "longest time that a client holds a lock",
-			duration: func(w *Workload) *Duration { return &w.HoldMax }},
+			durationField: func(w *Workload) *Duration { return &w.HoldMax }},
 		{Name: "think", Usage: "longest time between a release and the next acquire",
-			duration: func(w *Workload) *Duration { return &w.ThinkMax }},
+			durationField: func(w *Workload) *Duration { return &w.ThinkMax }},
 		{Name: "effect-every", Usage: "interval between accesses to the protected resource",
-			duration: func(w *Workload) *Duration { return &w.EffectEvery }},
+			durationField: func(w *Workload) *Duration { return &w.EffectEvery }},
 		{Name: "try", Usage: "share of acquires that do not wait",
-			chance: func(w *Workload) *uint64 { return &w.Try }},
+			chanceField: func(w *Workload) *uint64 { return &w.Try }},
 		{Name: "give-up", Usage: "share of waiting acquires that are cancelled after a while",
-			chance: func(w *Workload) *uint64 { return &w.GiveUp }},
+			chanceField: func(w *Workload) *uint64 { return &w.GiveUp }},
 		{Name: "abandon", Usage: "share of grants that are not renewed, and held past their expiry",
-			chance: func(w *Workload) *uint64 { return &w.Abandon }},
+			chanceField: func(w *Workload) *uint64 { return &w.Abandon }},
 		{Name: "die", Usage: "share of grants whose holder crashes",
-			chance: func(w *Workload) *uint64 { return &w.Die }},
+			chanceField: func(w *Workload) *uint64 { return &w.Die }},
 		{Name: "wait-limit", Usage: "share of waiting acquires with a wait limit",
-			chance: func(w *Workload) *uint64 { return &w.WaitLimit }},
+			chanceField: func(w *Workload) *uint64 { return &w.WaitLimit }},
 		{Name: "ask", Usage: "share of accesses at which a holder queries the validity of its lease",
-			chance: func(w *Workload) *uint64 { return &w.Ask }},
+			chanceField: func(w *Workload) *uint64 { return &w.Ask }},
 		{Name: "renew", Usage: "share of accesses at which a holder renews its lease manually",
-			chance: func(w *Workload) *uint64 { return &w.Renew }},
+			chanceField: func(w *Workload) *uint64 { return &w.Renew }},
 		{Name: "another", Usage: "share of accesses at which a holder acquires a second lock",
-			chance: func(w *Workload) *uint64 { return &w.Another }},
+			chanceField: func(w *Workload) *uint64 { return &w.Another }},
 		{Name: "do", SelfTest: true, Usage: "share of turns that run a function under the lock",
-			chance: func(w *Workload) *uint64 { return &w.Do }},
+			chanceField: func(w *Workload) *uint64 { return &w.Do }},
 		{Name: "inspect", SelfTest: true, Usage: "share of turns that first look up the holder",
-			chance: func(w *Workload) *uint64 { return &w.Inspect }},
+			chanceField: func(w *Workload) *uint64 { return &w.Inspect }},
 		{Name: "close", Usage: "share of turns that close the client and open another",
-			chance: func(w *Workload) *uint64 { return &w.Close }},
+			chanceField: func(w *Workload) *uint64 { return &w.Close }},
 		{Name: "parallel", Usage: "share of processes that use their client from several goroutines",
-			chance: func(w *Workload) *uint64 { return &w.Parallel }},
+			chanceField: func(w *Workload) *uint64 { return &w.Parallel }},
 		{Name: "spread", Usage: "share of runs whose clients have different lease settings",
-			chance: func(w *Workload) *uint64 { return &w.Spread }},
+			chanceField: func(w *Workload) *uint64 { return &w.Spread }},
 		{Name: "uneven", SelfTest: true, Usage: "share of simulated runs with far clients or a slow store",
-			chance: func(w *Workload) *uint64 { return &w.Uneven }},
+			chanceField: func(w *Workload) *uint64 { return &w.Uneven }},
 		{Name: "crowd", SelfTest: true, Usage: "share of simulated runs with 8 to 32 clients, or on a busy store",
-			chance: func(w *Workload) *uint64 { return &w.Crowd }},
+			chanceField: func(w *Workload) *uint64 { return &w.Crowd }},
 		{Name: "shared", Usage: "share of runs in which half of the acquires are shared",
-			chance: func(w *Workload) *uint64 { return &w.Shared }},
+			chanceField: func(w *Workload) *uint64 { return &w.Shared }},
 		{Name: "data", SelfTest: true, Usage: "share of runs whose holders use the data stored with the lock",
-			chance: func(w *Workload) *uint64 { return &w.Data }},
+			chanceField: func(w *Workload) *uint64 { return &w.Data }},
 		{Name: "downgrade", Usage: "share of writers that downgrade to readers, if the lock supports it",
-			chance: func(w *Workload) *uint64 { return &w.Downgrade }},
+			chanceField: func(w *Workload) *uint64 { return &w.Downgrade }},
 	}
 }
 
 // Kind returns the type of the value, for usage text: "duration" or "percent".
 func (s WorkloadSetting) Kind() string {
-	if s.duration != nil {
+	if s.durationField != nil {
 		return "duration"
 	}
 	return "percent"
@@ -177,17 +177,17 @@ func (s WorkloadSetting) Kind() string {
 // Text returns the value of the setting's field in w, in the syntax that Set accepts, such as
 // "2.5s" or "0.5%".
 func (s WorkloadSetting) Text(w *Workload) string {
-	if s.duration != nil {
-		return s.duration(w).String()
+	if s.durationField != nil {
+		return s.durationField(w).String()
 	}
-	return fmt.Sprintf("%g%%", float64(*s.chance(w))/10)
+	return fmt.Sprintf("%g%%", float64(*s.chanceField(w))/10)
 }
 
 // Set parses text and stores the value in the setting's field of w. A duration must be greater than
 // 0. A probability is written as a percentage in steps of 0.1%, and needs the percent sign unless
 // it is zero.
 func (s WorkloadSetting) Set(w *Workload, text string) error {
-	if s.duration != nil {
+	if s.durationField != nil {
 		d, err := time.ParseDuration(text)
 		if err != nil {
 			return fmt.Errorf("%q is not a duration such as 2.5s", text)
@@ -195,7 +195,7 @@ func (s WorkloadSetting) Set(w *Workload, text string) error {
 		if d <= 0 || d > maxDuration {
 			return fmt.Errorf("%s must be more than 0 and at most 720h", text)
 		}
-		*s.duration(w) = Duration(d)
+		*s.durationField(w) = Duration(d)
 		return nil
 	}
 	share, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
@@ -208,6 +208,6 @@ func (s WorkloadSetting) Set(w *Workload, text string) error {
 	if math.Abs(permille-10*share) > 1e-9 {
 		return fmt.Errorf("%s is finer than a tenth of a percent", text)
 	}
-	*s.chance(w) = uint64(permille)
+	*s.chanceField(w) = uint64(permille)
 	return nil
 }

@@ -84,8 +84,8 @@ type Lease struct {
 	// inner is the verb by which the holder got an inner lease, VerbReenter or VerbReadInWrite. It
 	// is empty if there is no inner lease.
 	inner string
-	// The field "extended" is set once the lease has been renewed manually. It keeps a sequence from
-	// renewing the same lease twice.
+	// extended is set once the lease has been renewed manually. It keeps a sequence from renewing the
+	// same lease twice.
 	extended bool
 }
 
@@ -103,22 +103,22 @@ type model struct {
 	Abilities
 	// leases has the state of each holder, for the first lock.
 	leases [Holders]Lease
-	// "other" is set while A holds a second lock. Using two locks reveals a library that mixes up
-	// their state.
-	other bool
-	// The field "busy" is set between VerbBusy and the next call of the sequence. The victim makes
-	// that call while it is still waiting for a reply about an unrelated lock.
+	// holdsOtherLock is set while A holds a second lock. Using two locks reveals a library that mixes
+	// up their state.
+	holdsOtherLock bool
+	// busy is set between VerbBusy and the next call of the sequence. The victim makes that call while
+	// it is still waiting for a reply about an unrelated lock.
 	busy bool
-	// The field "orphan" is set from a crash until the next grant. In that time the crashed client's
-	// lease may still be in the store, although the model has dropped it.
+	// orphan is set from a crash until the next grant. In that time the crashed client's lease may
+	// still be in the store, although the model has dropped it.
 	orphan bool
 	// passed is set after VerbPass. A sequence lets time pass only once.
 	passed bool
 	// ended is set after VerbClose or VerbCrash. A sequence closes or crashes at most one client.
 	ended bool
-	// The field "recovering" is set in a continuation, which is the calls that follow a fault. The
-	// fault may have left the lock taken in a way that the model does not know of, so a blocking
-	// acquire might hang. A continuation therefore has no VerbAcquire or VerbWait, only VerbTry.
+	// recovering is set in a continuation, which is the calls that follow a fault. The fault may have
+	// left the lock taken in a way that the model does not know of, so a blocking acquire might hang.
+	// A continuation therefore has no VerbAcquire or VerbWait, only VerbTry.
 	recovering bool
 }
 
@@ -140,7 +140,7 @@ func (m *model) count(states ...LeaseState) (n int) {
 // second lock counts as an open acquire.
 func (m *model) hasRoom() bool {
 	open := int(Holders) - m.count(LeaseIdle)
-	return open < maxOpen-1 || open < maxOpen && !m.other
+	return open < maxOpen-1 || open < maxOpen && !m.holdsOtherLock
 }
 
 // mayAsk reports whether h may begin an acquire in the given mode.
@@ -175,17 +175,16 @@ func (m *model) conflicts(shared bool) bool {
 // acquire pass a waiter.
 func (m *model) free(shared bool) bool { return !m.conflicts(shared) && m.count(LeaseWaiting) == 0 }
 
-// The method "has" reports whether h is holder A and owns a lease that it has not tried to release.
-// It is false for all other holders, so a verb that depends on it is made only by A. A lease that
-// has ended (LeaseStale) counts too, because a holder that is unaware of the loss goes on making
-// calls.
-func (m *model) has(h Holder) bool {
+// hasLease reports whether h is holder A and owns a lease that it has not tried to release. It is
+// false for all other holders, so a verb that depends on it is made only by A. A lease that has
+// ended (LeaseStale) counts too, because a holder that is unaware of the loss goes on making calls.
+func (m *model) hasLease(h Holder) bool {
 	return h == A && (m.leases[A].State == LeaseHolding || m.leases[A].State == LeaseStale)
 }
 
-// "writes" reports whether m.has(h) is true, the lease is exclusive, and there is no inner lease.
-func (m *model) writes(h Holder) bool {
-	return m.has(h) && !m.leases[A].Shared && m.leases[A].inner == ""
+// isWriter reports whether m.hasLease(h) is true, the lease is exclusive, and there is no inner lease.
+func (m *model) isWriter(h Holder) bool {
+	return m.hasLease(h) && !m.leases[A].Shared && m.leases[A].inner == ""
 }
 
 // wake grants the lock to each waiter that no lease excludes, in the order of the holders.
@@ -205,7 +204,7 @@ func (m *model) end(h Holder) {
 			m.leases[other] = Lease{}
 		}
 	}
-	m.other = m.other && h.Role() != Victim
+	m.holdsOtherLock = m.holdsOtherLock && h.Role() != Victim
 	m.ended = true
 }
 
@@ -216,9 +215,9 @@ type verb struct {
 	name string
 	// text describes the call in a report, such as "acquires shared".
 	text string
-	// The field "kind" groups the verb with similar ones. For example, a try, a wait and the
-	// cancellation of a wait are all of kind Acquiring. The field is empty for a crash, and for a
-	// verb that acts on another lock than the one under test.
+	// kind groups the verb with similar ones. For example, a try, a wait and the cancellation of a
+	// wait are all of kind Acquiring. The field is empty for a crash, and for a verb that acts on
+	// another lock than the one under test.
 	kind CallKind
 	// legal reports whether the holder h may make the call in the state m.
 	legal func(m *model, h Holder) bool
@@ -269,18 +268,18 @@ const (
 	sharedSuffix = "-shared"
 )
 
-// The function "verbs" returns all verbs, in the order in which sequences are generated. The order
-// affects reports: if two equally simple scripts find the same bug, the report shows the script
-// that was generated first.
-func verbs() []verb {
-	return slices.Concat(acquires(false), acquires(true), leaseVerbs(), clientVerbs())
+// allVerbs returns all verbs, in the order in which sequences are generated. The order affects
+// reports: if two equally simple scripts find the same bug, the report shows the script that was
+// generated first.
+func allVerbs() []verb {
+	return slices.Concat(acquireVerbs(false), acquireVerbs(true), leaseVerbs(), clientVerbs())
 }
 
-// "acquires" returns the three verbs that begin an acquire, in shared or exclusive mode.
+// acquireVerbs returns the three verbs that begin an acquire, in shared or exclusive mode.
 //
 // Here and in leaseVerbs and clientVerbs, the fields of each literal are in this order: name, text,
 // kind, legal, apply.
-func acquires(shared bool) []verb {
+func acquireVerbs(shared bool) []verb {
 	suffix := ""
 	mode := " exclusive"
 	if shared {
@@ -334,15 +333,15 @@ func leaseVerbs() []verb {
 		forget,
 	}, {
 		VerbRenew, "renews", Renewing,
-		func(m *model, h Holder) bool { return m.Manual && m.has(h) && !m.leases[h].extended },
+		func(m *model, h Holder) bool { return m.Manual && m.hasLease(h) && !m.leases[h].extended },
 		func(m *model, h Holder) { m.leases[h].extended = true },
 	}, {
 		VerbReenter, "reenters", Reentering,
-		func(m *model, h Holder) bool { return m.Reentrant && m.has(h) && m.leases[h].inner == "" },
+		func(m *model, h Holder) bool { return m.Reentrant && m.hasLease(h) && m.leases[h].inner == "" },
 		reenter(VerbReenter),
 	}, {
 		VerbReadInWrite, "acquires shared, inside its exclusive lease", Reentering,
-		func(m *model, h Holder) bool { return m.ReadInWrite && m.writes(h) },
+		func(m *model, h Holder) bool { return m.ReadInWrite && m.isWriter(h) },
 		reenter(VerbReadInWrite),
 	}, {
 		VerbLeave, "releases the inner lease", Reentering,
@@ -350,14 +349,14 @@ func leaseVerbs() []verb {
 		reenter(""),
 	}, {
 		VerbDowngrade, "downgrades to shared", Downgrading,
-		func(m *model, h Holder) bool { return m.Downgrades && m.writes(h) },
+		func(m *model, h Holder) bool { return m.Downgrades && m.isWriter(h) },
 		func(m *model, h Holder) { m.leases[h].Shared = true },
 	}}
 }
 
 // clientVerbs returns the verbs that concern time, the second lock, or a client as a whole.
 func clientVerbs() []verb {
-	toggle := func(m *model, _ Holder) { m.other = !m.other }
+	toggle := func(m *model, _ Holder) { m.holdsOtherLock = !m.holdsOtherLock }
 	return []verb{{
 		VerbPass, "1.5 leases pass", Renewing,
 		func(m *model, h Holder) bool { return h == A && !m.passed && m.count(LeaseHolding, LeaseStale) > 0 },
@@ -372,14 +371,14 @@ func clientVerbs() []verb {
 	}, {
 		VerbAcquireOther, "acquires a second lock", "",
 		func(m *model, h Holder) bool {
-			mayAsk := h == A && !m.other && m.hasRoom()
+			mayAsk := h == A && !m.holdsOtherLock && m.hasRoom()
 			firstInUse := m.count(LeaseIdle) < int(Holders)
 			return mayAsk && firstInUse && !m.recovering
 		},
 		toggle,
 	}, {
 		VerbReleaseOther, "releases the second lock", "",
-		func(m *model, h Holder) bool { return h == A && m.other },
+		func(m *model, h Holder) bool { return h == A && m.holdsOtherLock },
 		toggle,
 	}, {
 		// VerbBusy starts a try on an unrelated lock, and delays the victim's next request, which
@@ -394,7 +393,7 @@ func clientVerbs() []verb {
 		func(m *model, _ Holder) { m.busy = true },
 	}, {
 		VerbClose, "closes its client", Releasing,
-		func(m *model, h Holder) bool { return m.Closes && m.has(h) && !m.ended },
+		func(m *model, h Holder) bool { return m.Closes && m.hasLease(h) && !m.ended },
 		(*model).end,
 	}, {
 		VerbCrash, "crashes", "",

@@ -144,16 +144,16 @@ var (
 const holdShared = StepHold + sharedSuffix
 
 // Faults yields each fault that is probed at one place in the step s, once for each reaction to the
-// fault. The parameter "at" gives that place. Its fields Op and Nth select a request of the victim,
-// such as the second GET. If "at" is zero, the place is the start of the step.
+// fault. The trigger gives that place. Its fields Op and Nth select a request of the victim,
+// such as the second GET. If the trigger is zero, the place is the start of the step.
 //
-// The parameter "period" is how long the lock may stay taken after its holder has died. The size of
+// The period parameter is how long the lock may stay taken after its holder has died. The size of
 // a fault, such as a clock offset, is derived from that time.
-func (s Step) Faults(at fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
+func (s Step) Faults(trigger fault.Trigger, period time.Duration) iter.Seq2[fault.Fault, Reaction] {
 	return func(yield func(fault.Fault, Reaction) bool) {
 		for _, info := range probedEffects() {
-			for _, r := range s.reactions(info, at.Nth > 0) {
-				f := aim(info, at, r)
+			for _, r := range s.reactions(info, trigger.Nth > 0) {
+				f := aimedFault(info, trigger, r)
 				for _, f.Amount = range amounts(info, r, period) {
 					if !yield(f, r) {
 						return
@@ -210,13 +210,13 @@ func (s Step) reactions(info fault.Info, atRequest bool) []Reaction {
 	return inSteps[effect][s.Name]
 }
 
-// The function "aim" returns a fault with the given effect and trigger, for the reaction r. The
-// fault's target is the victim or the store. The caller must set the fault's Amount.
+// aimedFault returns a fault with the given effect and trigger, for the reaction r. The fault's
+// target is the victim or the store. The caller must set the fault's Amount.
 //
 // A fault such as a pause or a partition can fire at several moments of a request, for example just
-// after the request is sent, or after the store has applied it. For such a fault, aim also chooses
-// the moment.
-func aim(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
+// after the request is sent, or after the store has applied it. For such a fault, aimedFault also
+// chooses the moment.
+func aimedFault(info fault.Info, at fault.Trigger, r Reaction) fault.Fault {
 	f := fault.Fault{Effect: info.Effect, Target: Victim, Trigger: at}
 	switch {
 	case info.OnStore():

@@ -65,7 +65,7 @@ func (c Call) Text() (who, what string) {
 
 // alphabet returns every combination of a holder and a verb, legal or not.
 var alphabet = sync.OnceValue(func() (calls []Call) {
-	all := verbs()
+	all := allVerbs()
 	for h := range Holders {
 		for i := range all {
 			calls = append(calls, Call{h, &all[i]})
@@ -114,9 +114,8 @@ func Parse(name string) (s Sequence, err error) {
 	return s, nil
 }
 
-// The function "calls" is like Parse, but panics if the name is invalid. It is for names in the
-// source code.
-func calls(name string) Sequence {
+// mustParse is like Parse, but panics if the name is invalid. It is for names in the source code.
+func mustParse(name string) Sequence {
 	s, err := Parse(name)
 	if err != nil {
 		panic(err)
@@ -124,9 +123,8 @@ func calls(name string) Sequence {
 	return s
 }
 
-// The method "after" returns the state that follows m when the call c is made, and whether c is
-// legal in m.
-func (m model) after(c Call) (_ model, legal bool) {
+// successor returns the state that follows m when the call c is made, and whether c is legal in m.
+func (m model) successor(c Call) (_ model, legal bool) {
 	if !c.verb.legal(&m, c.Holder) || m.busy && !c.suitsBusy() {
 		return m, false
 	}
@@ -142,13 +140,13 @@ type transition struct {
 	call Call
 }
 
-// The method "last" applies the calls of s to the state m. It returns the transition of the final
+// lastTransition applies the calls of s to the state m. It returns the transition of the final
 // call, and whether all calls were legal. If a call is illegal, it stops there and returns the
 // transition of that call.
-func (m model) last(s Sequence) (t transition, legal bool) {
+func (m model) lastTransition(s Sequence) (t transition, legal bool) {
 	for _, c := range s {
 		t = transition{m, c}
-		m, legal = m.after(c)
+		m, legal = m.successor(c)
 		if !legal {
 			break
 		}
@@ -160,23 +158,23 @@ func (m model) last(s Sequence) (t transition, legal bool) {
 // legal after the calls before it. The last call must not be VerbBusy, which only affects the call
 // that follows it.
 func (s Sequence) Legal(a Abilities) bool {
-	t, legal := model{Abilities: a}.last(s)
+	t, legal := model{Abilities: a}.lastTransition(s)
 	return legal && t.call.Verb() != VerbBusy
 }
 
-// The method "all" yields every legal sequence of exactly n calls that begins in the state m.
-func (m model) all(n int) iter.Seq[Sequence] {
+// legalSequences yields every legal sequence of exactly n calls that begins in the state m.
+func (m model) legalSequences(n int) iter.Seq[Sequence] {
 	return func(yield func(Sequence) bool) {
 		if n == 0 {
 			yield(nil)
 			return
 		}
 		for _, c := range alphabet() {
-			next, legal := m.after(c)
+			next, legal := m.successor(c)
 			if !legal {
 				continue
 			}
-			for rest := range next.all(n - 1) {
+			for rest := range next.legalSequences(n - 1) {
 				if !yield(append(Sequence{c}, rest...)) {
 					return
 				}
@@ -208,7 +206,7 @@ func (m model) redundant(s Sequence) bool {
 	// Without a fault, the victim and the contender are alike. So "B.acquire+A.wait" tests the same
 	// as its mirror image, "A.acquire+B.wait". If both are legal, keep only the one that holder A
 	// begins. A sequence with A2 has no mirror image, because the contender has no second thread.
-	_, mirrored := m.last(s.mirror())
+	_, mirrored := m.lastTransition(s.mirror())
 	return s[0].Holder == B && mirrored && !slices.ContainsFunc(s, func(c Call) bool { return c.Holder == A2 })
 }
 
@@ -217,7 +215,7 @@ func (m model) redundant(s Sequence) bool {
 func Sequences(a Abilities, n int) iter.Seq[Sequence] {
 	m := model{Abilities: a}
 	return func(yield func(Sequence) bool) {
-		for s := range m.all(n) {
+		for s := range m.legalSequences(n) {
 			if !m.redundant(s) && !yield(s) {
 				return
 			}
@@ -244,7 +242,7 @@ func Generate(a Abilities) (scripts []Sequence) {
 	seen := map[transition]bool{}
 	for n := 1; n <= Reach; n++ {
 		for s := range Sequences(a, n) {
-			t, _ := model{Abilities: a}.last(s)
+			t, _ := model{Abilities: a}.lastTransition(s)
 			if n <= Depth || !seen[t] {
 				seen[t] = true
 				scripts = append(scripts, s)
@@ -259,7 +257,7 @@ func Generate(a Abilities) (scripts []Sequence) {
 // "A.acquire+B.w". If an earlier call is unknown or illegal, the sequences end in the place of that call.
 func Alternatives(name string) (all []Sequence) {
 	words := strings.Split(name, "+")
-	a := everything
+	a := allAbilities
 	a.Threads = true
 	for _, a.Fixed = range []bool{false, true} {
 		m := model{Abilities: a}
@@ -269,14 +267,14 @@ func Alternatives(name string) (all []Sequence) {
 			if !known {
 				break
 			}
-			next, legal := m.after(c)
+			next, legal := m.successor(c)
 			if !legal {
 				break
 			}
 			m = next
 			begun = append(begun, c)
 		}
-		for last := range m.all(1) {
+		for last := range m.legalSequences(1) {
 			all = append(all, slices.Concat(begun, last))
 		}
 	}
@@ -285,7 +283,7 @@ func Alternatives(name string) (all []Sequence) {
 
 // Steps returns every step in which a fault can begin, for any lock. The caller must not modify the list.
 var Steps = sync.OnceValue(func() (steps []Step) {
-	for _, s := range Sites(everything) {
+	for _, s := range Sites(allAbilities) {
 		if !slices.Contains(steps, s.step()) {
 			steps = append(steps, s.step())
 		}
@@ -304,7 +302,7 @@ func Continuations(a Abilities, s Situation) (all []Sequence) {
 	m.leases[A] = s.Victim
 	m.leases[B] = s.Contender
 	for n := 1; n <= Continued; n++ {
-		all = slices.AppendSeq(all, m.all(n))
+		all = slices.AppendSeq(all, m.legalSequences(n))
 	}
 	return all
 }
@@ -337,8 +335,8 @@ func Sites(a Abilities) (scripts []Sequence) {
 	}
 	seen := map[site]bool{}
 	for n := 1; n <= Reach; n++ {
-		for s := range (model{Abilities: a}).all(n) {
-			t, _ := model{Abilities: a}.last(s)
+		for s := range (model{Abilities: a}).legalSequences(n) {
+			t, _ := model{Abilities: a}.lastTransition(s)
 			used := t.call.Acquires() && slices.ContainsFunc(s, func(c Call) bool {
 				return c.Holder == A && c.Verb() == VerbRelease
 			})
@@ -384,25 +382,25 @@ func (s Sequence) lastVerbOf(h Holder) string {
 	return ""
 }
 
-// The variable "everything" has the abilities of a lock with every optional call. A saved probe
-// names its sequence, but not the abilities of its lock. So Sequence.step works out the probe's
-// Step with these abilities, and a sequence has the same Step for every lock.
+// allAbilities has the abilities of a lock with every optional call. A saved probe names its
+// sequence, but not the abilities of its lock. So Sequence.step works out the probe's Step with
+// these abilities, and a sequence has the same Step for every lock.
 //
 // Abilities.Threads is left out. Every call of A2 is therefore illegal, so a sequence that uses A2
 // has no Step and gets no fault. That is deliberate: a fault is aimed at a request by counting the
 // victim's requests, and the requests of two threads come in no fixed order. The reaction Overlaps
 // and the continuations test a second thread together with a fault instead.
-var everything = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
+var allAbilities = Abilities{Shared: true, Downgrades: true, Reentrant: true, ReadInWrite: true, Manual: true, Closes: true}
 
 // step returns the Step for the last call of s, or the zero Step if no fault is injected in that
 // call.
 func (s Sequence) step() Step {
-	t, legal := model{Abilities: everything}.last(s)
+	t, legal := model{Abilities: allAbilities}.lastTransition(s)
 	// Faults are injected only in simple situations: no VerbPass came before the last call, the
 	// sequence has no VerbBusy, the victim has no second lock, and the observer is not in the
 	// queue.
-	simple := !t.from.passed && !t.from.other && t.from.leases[C].State == LeaseIdle
-	if !legal || !simple || s.has(VerbBusy) {
+	simple := !t.from.passed && !t.from.holdsOtherLock && t.from.leases[C].State == LeaseIdle
+	if !legal || !simple || s.hasVerb(VerbBusy) {
 		return Step{}
 	}
 	own := t.from.leases[A]
@@ -519,9 +517,9 @@ func (s Sequence) Features() (features []string) {
 // Disturbs reports whether s crashes or closes a client, or delays a request. To save time, several
 // probes may use the same client as their victim. A probe with such a sequence needs a victim of
 // its own, because it could leave that client broken.
-func (s Sequence) Disturbs() bool { return s.has(VerbCrash, VerbClose, VerbBusy) }
+func (s Sequence) Disturbs() bool { return s.hasVerb(VerbCrash, VerbClose, VerbBusy) }
 
-// The method "has" reports whether s contains a call with one of the given verbs.
-func (s Sequence) has(verbs ...string) bool {
+// hasVerb reports whether s contains a call with one of the given verbs.
+func (s Sequence) hasVerb(verbs ...string) bool {
 	return slices.ContainsFunc(s, func(c Call) bool { return slices.Contains(verbs, c.Verb()) })
 }

@@ -25,8 +25,8 @@ type Probe struct {
 	Fault fault.Fault `json:"fault,omitzero"`
 	// Reaction is what the clients do while the first fault lasts.
 	Reaction Reaction `json:"reaction,omitempty"`
-	// "Then" is the name of the continuation, a Sequence whose calls are made after the first fault
-	// has ended. It is empty if the probe has no continuation.
+	// Then is the name of the continuation, a Sequence whose calls are made after the first fault has
+	// ended. It is empty if the probe has no continuation.
 	Then string `json:"then,omitempty"`
 	// Second is the second fault, or zero. It either hits a request that the victim sends only because
 	// of the first fault, such as a retry, or is CutOff.

@@ -38,7 +38,7 @@ func checkList(t *testing.T, m model, list []Sequence) {
 	}
 	seen := map[string]bool{}
 	for _, s := range list {
-		_, legal := m.last(s)
+		_, legal := m.lastTransition(s)
 		parsed, err := Parse(s.String())
 		switch {
 		case !legal:
@@ -74,7 +74,7 @@ func TestGenerateIsExhaustive(t *testing.T) {
 			generated[name] = true
 		}
 		for n := 1; n <= Depth; n++ {
-			for s := range (model{Abilities: a}).all(n) {
+			for s := range (model{Abilities: a}).legalSequences(n) {
 				if !a.Fixed && s[n-1].Verb() == VerbPass { // the ending does that
 					s = s[:n-1]
 				}
@@ -118,7 +118,7 @@ func TestLegal(t *testing.T) {
 		"A.acquire-shared+B.wait+A2.acquire-shared": false,
 		"A.acquire+B.wait+C.wait+A2.wait":           false,
 	} {
-		if got := calls(name).Legal(able); got != want {
+		if got := mustParse(name).Legal(able); got != want {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
@@ -140,7 +140,7 @@ func TestAbilitiesGateCalls(t *testing.T) {
 		{"A.acquire+pass+B.acquire", Abilities{Fixed: true}, Abilities{}},
 		{"A.acquire+A.crash", Abilities{}, Abilities{Permanent: true}},
 	} {
-		s := calls(c.script)
+		s := mustParse(c.script)
 		if !s.Legal(c.with) || !slices.Contains(names(Generate(c.with)), c.script) {
 			t.Errorf("%s is not generated with %+v", s, c.with)
 		}
@@ -226,7 +226,7 @@ func TestContains(t *testing.T) {
 		{"A.acquire+B.wait", "A.acquire+A2.wait", false},
 		{"A.acquire+A.release+A.acquire", "A.acquire+A2.acquire", false},
 	} {
-		s, part := calls(c.s), calls(c.t)
+		s, part := mustParse(c.s), mustParse(c.t)
 		if contains := s.Contains(part); contains != c.contains {
 			t.Errorf("%s and %s: Contains is %v", s, part, contains)
 		}
@@ -241,7 +241,7 @@ func TestFeaturesAndDisturbs(t *testing.T) {
 		"A.acquire+A2.try":            {false, false},
 		"A.acquire-shared":            {false, false},
 	} {
-		if s := calls(name); [2]bool{s.Features() == nil, s.Disturbs()} != want {
+		if s := mustParse(name); [2]bool{s.Features() == nil, s.Disturbs()} != want {
 			t.Errorf("%s: Features is %q and Disturbs %v, want %v", s, s.Features(), s.Disturbs(), want)
 		}
 	}

@@ -59,22 +59,22 @@ const (
 
 // Scripts returns the hand-written scripts. The caller must not modify the list.
 var Scripts = sync.OnceValue(func() []Script {
-	held := calls("A.acquire+B.wait+pass")
-	contended := calls("A.acquire+B.wait+A.release")
-	crashed := calls("A.acquire+A.crash+B.acquire")
+	held := mustParse("A.acquire+B.wait+pass")
+	contended := mustParse("A.acquire+B.wait+A.release")
+	crashed := mustParse("A.acquire+A.crash+B.acquire")
 	return []Script{
-		{Once, "A single acquire", calls("A.acquire")},
+		{Once, "A single acquire", mustParse("A.acquire")},
 		{Waiter, "A hand-off", contended},
 		{Hold, "A long hold", held},
 		{Crashed, "A holder's crash", crashed},
-		{Idle, "A turn after an idle time", calls("A.acquire+A.release+A.acquire")},
-		{Threads, "A second thread of the holder", calls("A.acquire+A2.try+A2.wait")},
+		{Idle, "A turn after an idle time", mustParse("A.acquire+A.release+A.acquire")},
+		{Threads, "A second thread of the holder", mustParse("A.acquire+A2.try+A2.wait")},
 		{Marathon, "A very long hold", held},
 		{MarathonCrash, "A crash after a very long hold", crashed},
-		{LongWait, "A long wait", calls("A.acquire+B.wait+A.release+A.try+pass")},
+		{LongWait, "A long wait", mustParse("A.acquire+B.wait+A.release+A.try+pass")},
 		{Burst, "Plain contention", contended},
 		{TryBurst, "Plain contention", contended},
-		{TakeoverBurst, "A contended takeover", calls("A.acquire+A.crash+B.acquire+A.try")},
+		{TakeoverBurst, "A contended takeover", mustParse("A.acquire+A.crash+B.acquire+A.try")},
 	}
 })
 

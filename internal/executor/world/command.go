@@ -22,7 +22,7 @@ import (
 )
 
 // Command returns a subject with the given name for a program that speaks the subject protocol
-// (docs/reference/subject-protocol.md). The argument "command" is the executable and its arguments.
+// (docs/reference/subject-protocol.md). The command argument is the executable and its arguments.
 //
 // Command starts the program once and asks it to describe its lock. Some questions cannot be
 // answered from that description. So the returned subject starts the program again to answer each

@@ -12,9 +12,6 @@
 //
 // # Terms
 //
-// Clients are numbered from 0, and are named c0, c1 and so on. In a probe, client 0 is the victim. A
-// probe's fault hits either the victim or the store.
-//
 // True time is the time since the creation of the world, on a clock that no fault affects. Local
 // time is a reading of a client's own clock, which does not start at 0 with the world, and may run
 // fast or slow.
@@ -26,7 +23,8 @@
 //   - An in-process library is Go code that runs in this process, and opens its own connections to
 //     the server.
 //   - A program is an adapter in a child process, to which the executor sends calls in the subject
-//     protocol (docs/reference/subject-protocol.md).
+//     protocol (docs/reference/subject-protocol.md). All that the executor knows about a program's
+//     leases comes from the program's messages.
 //   - An application is an unmodified executable that takes a lock by itself. Each client runs one
 //     copy of the executable. A copy is called a replica.
 //

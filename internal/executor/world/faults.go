@@ -28,7 +28,7 @@ func LiveKinds(faults string, k backend.Kind, subject subjects.Subject) (kinds, 
 		return nil, nil, err
 	}
 	injectable := slices.DeleteFunc(fault.Effects(), func(kind fault.Effect) bool {
-		// The method Check takes a fault and not a kind of fault, so pass it an example of the kind.
+		// Check takes a fault and not a kind of fault, so pass it an example of the kind.
 		return lacks.Check(kind.Forms()[0]) != nil || scenario.LiveFaultError(kind, subject) != nil
 	})
 	kinds, err = fault.ParseEffects(faults, injectable)

@@ -44,9 +44,9 @@ type Live struct {
 	stalls *stall.Monitor
 	// background has the goroutines that crash and restart clients. Close waits for them.
 	background taskGroup
-	// "hosted" counts the shared processes (see pool.go) that have run a client of this world and
-	// are still alive. Such a process may still connect to this world's proxies, so the proxies
-	// stay open until the count is 0; see Close.
+	// hosted counts the shared processes (see pool.go) that have run a client of this world and are
+	// still alive. Such a process may still connect to this world's proxies, so the proxies stay open
+	// until the count is 0; see Close.
 	hosted sync.WaitGroup
 
 	// ctx is the context of the world, and stop cancels it. Fail and Close call stop.
@@ -135,7 +135,7 @@ func (l *Live) addClient(ctx context.Context, uptime time.Duration, shared bool)
 		// converted to true time with s.clock, so s.clock must show the same readings as the host's
 		// clocks.
 		clock = live.ClockConfig{Now: cmp.Or(uptime, clock.Now), Wall: time.Duration(l.started.UnixNano())}
-		s.program.described = l.Subject.ForClient(i).Program
+		s.program.description = l.Subject.ForClient(i).Program
 		s.program.lane.client = i
 		s.program.fakeClock = slices.Contains(l.Skewed, i) || skewsWall(l.Scenario.Plan, i)
 	}
@@ -283,7 +283,7 @@ func (l *Live) PlaceVictim(probe string, f fault.Fault) error {
 	} else {
 		// The victim of the previous probe is reused. Remember that probe for Facts.Earlier,
 		// because state that it left in the process may explain a finding of this probe.
-		p.earlier = append(p.earlier, p.lane.probe)
+		p.earlierProbes = append(p.earlierProbes, p.lane.probe)
 	}
 	p.lane.probe = probe
 	p.mu.Unlock()
@@ -373,7 +373,7 @@ func (l *Live) Facts() (f Facts) {
 	victim := &l.slots[0].program
 	victim.mu.Lock()
 	defer victim.mu.Unlock()
-	f.Earlier = victim.earlier
+	f.Earlier = victim.earlierProbes
 	return f
 }
 

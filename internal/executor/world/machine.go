@@ -76,7 +76,7 @@ func (in *incarnation) CertainUntil(last, _ time.Duration) time.Duration { retur
 // process. A program gets a seat in a shared process if the world shares processes, and otherwise a
 // new child process.
 func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
-	described := in.slot.program.described
+	described := in.slot.program.description
 	if described == nil {
 		return in.slot.run.Subject.New(env)
 	}
@@ -118,8 +118,8 @@ func (in *incarnation) Open(env subject.Env) (subject.Locker, error) {
 func (in *incarnation) moveOut() {
 	p := &in.slot.program
 	p.mu.Lock()
-	oldest := in.closed
-	in.closed = in.home
+	oldest := in.formerHome
+	in.formerHome = in.home
 	in.home = home{}
 	p.mu.Unlock()
 	oldest.kill()
@@ -141,7 +141,7 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := program.Start(env, s, p.described.Can)
+	c := program.Start(env, s, p.description.Can)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// If the client crashed while it was joining, the crash could not close the seat, because
@@ -152,7 +152,7 @@ func (in *incarnation) join(env subject.Env) (subject.Locker, error) {
 	}
 	in.seat = s
 	p.wall = s.host.wall
-	p.earlier = s.earlier
+	p.earlierProbes = s.earlierProbes
 	p.attach(s.host.Process.Process, c)
 	return c.Locker(), nil
 }

@@ -19,8 +19,8 @@ type pool struct {
 	mu sync.Mutex
 	// hosts has the processes that are not retired.
 	hosts []*sharedProcess
-	// The field running counts the goroutines that are killing retired processes.
-	running sync.WaitGroup
+	// killers counts the goroutines that are killing retired processes.
+	killers sync.WaitGroup
 }
 
 // A lane is the key by which the pool chooses a process for a client. Only clients with equal lanes
@@ -32,19 +32,17 @@ type pool struct {
 type lane struct {
 	// client is the index of the client in its world.
 	client int
-	// The field successor alternates between false and true at each restart of the client. That
-	// changes the lane, so the client moves to another process. The move is needed because the old
-	// process survives the client's crash, and may still have state that a real crash would have
-	// destroyed.
+	// successor alternates between false and true at each restart of the client. That changes the
+	// lane, so the client moves to another process. The move is needed because the old process
+	// survives the client's crash, and may still have state that a real crash would have destroyed.
 	successor bool
 	// alone is set if a fault will pause the process or set its wall clock. Such a fault would
 	// affect every client in the process, so the process hosts only one client at a time.
 	alone bool
 	// fakeClock is set if the process needs a wall clock that can be set.
 	fakeClock bool
-	// The field probe is the name of the probe that the client will run. It is not part of the key:
-	// pool.join adds the name to sharedProcess.served, and clears the field before it compares
-	// lanes.
+	// probe is the name of the probe that the client will run. It is not part of the key: pool.join
+	// adds the name to sharedProcess.servedProbes, and clears the field before it compares lanes.
 	probe string
 }
 
@@ -56,16 +54,16 @@ type sharedProcess struct {
 	lane   lane
 	// wall is the process's wall clock. It is nil if the process has the host's.
 	wall *faketime.Clock
-	// The field "stalls" measures the times in which the operating system did not run the process.
+	// stalls measures the times in which the operating system did not run the process.
 	stalls *stall.Monitor
 
 	// pool.mu guards the following fields.
 
 	// seats is the number of clients that the process hosts now.
 	seats int
-	// The field served has an element for each client that the process has hosted so far. The
-	// element is the name of that client's probe.
-	served []string
+	// servedProbes has an element for each client that the process has hosted so far. The element is
+	// the name of that client's probe.
+	servedProbes []string
 	// runs has every world that has had a client in the process.
 	runs []*Live
 }
@@ -87,9 +85,9 @@ const (
 type seat struct {
 	*live.Channel
 	host *sharedProcess
-	// The field earlier names the probes that the process had served before this client joined.
-	// State that they left in the process may explain a finding, so a report can list them.
-	earlier []string
+	// earlierProbes names the probes that the process had served before this client joined. State that
+	// they left in the process may explain a finding, so a report can list them.
+	earlierProbes []string
 	// leave gives the seat back to the pool. Only its first call has an effect.
 	leave func()
 }
@@ -125,9 +123,9 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 		p.hosts = append(p.hosts, h)
 	}
 	h := p.hosts[i]
-	s := &seat{Channel: h.shared.Open(), host: h, earlier: slices.Clip(h.served)}
+	s := &seat{Channel: h.shared.Open(), host: h, earlierProbes: slices.Clip(h.servedProbes)}
 	h.seats++
-	h.served = append(h.served, probe)
+	h.servedProbes = append(h.servedProbes, probe)
 	// The process may go on connecting to the world's proxies after the client has left. So the world
 	// must keep its proxies open for as long as the process lives; see Live.Close.
 	if !slices.Contains(h.runs, l) {
@@ -136,7 +134,7 @@ func (p *pool) join(l *Live, want lane) (*seat, error) {
 	}
 	// Retire the process if it has reached a limit. A retired process still serves the clients that
 	// it has.
-	if n := len(h.served); n >= maxServed || n%memoryEvery == 0 && h.Memory() > maxProcessMemory {
+	if n := len(h.servedProbes); n >= maxServed || n%memoryEvery == 0 && h.Memory() > maxProcessMemory {
 		p.hosts = slices.Delete(p.hosts, i, i+1)
 	}
 	// A stall of the process delays this client, so count such stalls as stalls of the client's
@@ -196,7 +194,7 @@ func (p *pool) endIfUnused(h *sharedProcess) {
 	if h.seats > 0 {
 		return
 	}
-	p.running.Go(func() {
+	p.killers.Go(func() {
 		h.Kill()
 		h.stalls.Close()
 		for _, l := range h.runs {
@@ -210,5 +208,5 @@ func (p *pool) close() {
 	p.mu.Lock()
 	p.retire(func(*sharedProcess) bool { return true })
 	p.mu.Unlock()
-	p.running.Wait()
+	p.killers.Wait()
 }

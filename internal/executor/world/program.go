@@ -20,15 +20,15 @@ import (
 // application. It also remembers the pauses and the clock faults that are in effect, so that a
 // fault which outlasts one process can be applied to the next.
 type programState struct {
-	// "described" has the command and the capabilities of the client's program. It is nil if the
+	// description has the command and the capabilities of the client's program. It is nil if the
 	// subject is not a program.
-	described *subjects.Program
+	description *subjects.Program
 	// fakeClock is set if a fault may offset the client's wall clock. A process can get a clock of
 	// its own only when it starts. So fakeClock must be set before the client starts a process.
 	fakeClock bool
-	// The field "lane" is the key by which a shared process is chosen for the client's next
-	// incarnation. Only clients with equal keys share a process; see pool.go. The field has no
-	// effect if the client has a process to itself.
+	// lane is the key by which a shared process is chosen for the client's next incarnation. Only
+	// clients with equal keys share a process; see pool.go. The field has no effect if the client has
+	// a process to itself.
 	lane lane
 
 	// mu guards the following fields.
@@ -39,14 +39,14 @@ type programState struct {
 	// client sends the messages of the subject protocol to the latest process. It is nil for an
 	// application.
 	client *program.Client
-	// If the client runs in a shared process, the field "earlier" names the probes for which that
+	// If the client runs in a shared process, earlierProbes names the probes for which that
 	// process was used before the current probe.
-	earlier []string
+	earlierProbes []string
 	// stops is the number of pause faults in effect. The client is paused while it is positive.
 	stops int
-	// The field "stopped" lists the processes that the current pause has stopped. There can be
-	// several, because the client may move to a new process during a pause, for example when it
-	// restarts. The new process is then stopped too.
+	// stopped lists the processes that the current pause has stopped. There can be several, because
+	// the client may move to a new process during a pause, for example when it restarts. The new
+	// process is then stopped too.
 	stopped []*live.Process
 	// skew is the sum of the clock faults in effect.
 	skew protocol.ClockSkew
@@ -109,10 +109,10 @@ func (p *programState) resume() {
 // call for a subject may start an extra process of the program, to test whether an offset
 // reaches it.
 func (p *programState) clockError() error {
-	if err := scenario.ProgramFaultError(fault.ClockOffset, p.described); err != nil {
+	if err := scenario.ProgramFaultError(fault.ClockOffset, p.description); err != nil {
 		return err
 	}
-	if !p.fakeClock && !p.described.SetsWallClock() {
+	if !p.fakeClock && !p.description.SetsWallClock() {
 		return faketime.Unsupportedf("this client was started with the host's clock")
 	}
 	return nil
@@ -122,7 +122,7 @@ func (p *programState) clockError() error {
 // client needs no settable wall clock, if the program can offset its clock by itself, or if an offset
 // would not reach the program.
 func (p *programState) adapterClock() (*faketime.Clock, error) {
-	if !p.fakeClock || p.described.SetsWallClock() || p.clockError() != nil {
+	if !p.fakeClock || p.description.SetsWallClock() || p.clockError() != nil {
 		return nil, nil
 	}
 	return p.wallClock()

@@ -33,7 +33,7 @@ func TestPauseEndsForTheProcessThatAClientHasLeft(t *testing.T) {
 }
 
 func TestClockFaultsNeedPreparedProcess(t *testing.T) {
-	p := programState{described: &subjects.Program{WallClockErr: func() error { return nil }}}
+	p := programState{description: &subjects.Program{WallClockErr: func() error { return nil }}}
 	if p.clockError() == nil {
 		t.Error("a client that was started with the host's clock accepts clock faults")
 	}
@@ -45,11 +45,11 @@ func silentProgram(t *testing.T, shared bool) *slot {
 	t.Helper()
 	s, g := slotUnderTest(t)
 	close(g.gate)
-	s.program.described = &subjects.Program{
+	s.program.description = &subjects.Program{
 		Command: []string{"grep", "-q", `"wall_ns":12345[,}]`},
 		Can:     []protocol.Capability{protocol.CanSetWallClock},
 	}
-	s.run.Subject = subjects.Subject{Program: s.program.described}
+	s.run.Subject = subjects.Subject{Program: s.program.description}
 	s.run.Subject.RealServer = true
 	if shared {
 		s.pool = &s.run.server.pool

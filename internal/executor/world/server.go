@@ -23,14 +23,14 @@ type Server struct {
 	// namespace names the bucket, table or directory that contains the data of all worlds on this
 	// Server.
 	namespace string
-	// The redactor "secrets" masks passwords and tokens in messages from the server, from the
-	// server's client library and from the subject.
+	// secrets masks passwords and tokens in messages from the server, from the server's client library
+	// and from the subject.
 	secrets *redact.Redactor
 	// pool has the child processes that the clients of several worlds share.
 	pool pool
-	// The field "closing" counts the worlds that have been closed, but whose proxies are still
-	// open. A shared process outlives a world and may go on connecting to that world's proxies, so
-	// the proxies stay open until the process has ended.
+	// closing counts the worlds that have been closed, but whose proxies are still open. A shared
+	// process outlives a world and may go on connecting to that world's proxies, so the proxies stay
+	// open until the process has ended.
 	closing sync.WaitGroup
 }
 

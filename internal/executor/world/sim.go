@@ -22,8 +22,7 @@ type Sim struct {
 	config Config
 	// log is the log of requests.
 	log *wire.Log
-	// The field "fail" cancels the context that Run passes to its parameter main(). It is nil until
-	// Run is called.
+	// fail cancels the context that Run passes to its parameter main(). It is nil until Run is called.
 	fail context.CancelCauseFunc
 	// facts collects two things that the simulator reports during the run: the clients' writes, and
 	// any tampering with records.

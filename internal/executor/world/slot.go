@@ -25,7 +25,7 @@ type slot struct {
 	index int
 	// clock is the client's local clock.
 	clock *live.Clock
-	// "faults" makes the client's calls of its Store fail or wait while a fault lasts.
+	// faults makes the client's calls of its Store fail or wait while a fault lasts.
 	faults *live.StoreFaults
 	// proxies has one proxy for each of the backend's servers; a cluster has several. It is empty
 	// if the backend has no network.
@@ -33,8 +33,8 @@ type slot struct {
 	// files traces the client's system calls on the shared directory. It is nil if those calls are
 	// not traced.
 	files *live.Files
-	// The field "parked" is set if the client is down and the next call of Live.Run is to start it.
-	// That is the state of a new client, and of client 0 after Live.ParkVictim.
+	// parked is set if the client is down and the next call of Live.Run is to start it. That is the
+	// state of a new client, and of client 0 after Live.ParkVictim.
 	parked bool
 	// program tracks the client's child processes, if the subject is a program or an application.
 	program programState
@@ -51,7 +51,7 @@ type slot struct {
 	down int
 	// current is the running incarnation, or nil while the client is down.
 	current *incarnation
-	// "finished" lists the incarnations that have ended, so that slot.shutdown can wait for their
+	// finished lists the incarnations that have ended, so that slot.shutdown can wait for their
 	// goroutines.
 	finished []*incarnation
 }
@@ -72,21 +72,21 @@ type incarnation struct {
 
 	// slot.program.mu guards the next three fields.
 
-	// The embedded "home" is where the incarnation's program runs. It is zero if there is no program.
+	// home is where the incarnation's program runs. It is zero if there is no program.
 	home
-	// "closed" is where the program ran until the client last closed its lock, or zero; see
+	// formerHome is where the program ran until the client last closed its lock, or zero; see
 	// incarnation.moveOut.
-	closed home
-	// The field "killed" is set when the incarnation ends. At that moment, incarnation.Open
-	// (machine.go) may be starting a child process, which cannot be killed yet. So Open checks this
-	// field after the start, and kills the new process if the field is set.
+	formerHome home
+	// killed is set when the incarnation ends. At that moment, incarnation.Open (machine.go) may be
+	// starting a child process, which cannot be killed yet. So Open checks this field after the start,
+	// and kills the new process if the field is set.
 	killed bool
 
 	// mu guards the following fields.
 	mu sync.Mutex
 	// client is the code that runs on the incarnation. It is nil until boot has created it.
 	client Client
-	// "ended" is set when the incarnation ends. From then on, incarnation.boot does nothing.
+	// ended is set when the incarnation ends. From then on, incarnation.boot does nothing.
 	ended bool
 }
 
@@ -306,7 +306,7 @@ func (in *incarnation) killProgram() []*seat {
 	p := &in.slot.program
 	p.mu.Lock()
 	current := in.home
-	closed := in.closed
+	closed := in.formerHome
 	// incarnation.Open may be starting a process that is not in in.process yet. Setting in.killed
 	// makes Open kill that process.
 	in.killed = true

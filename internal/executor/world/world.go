@@ -116,7 +116,7 @@ type Machine interface {
 	// process that ends with the machine, or joins a shared process (see pool.go).
 	Open(subject.Env) (subject.Locker, error)
 	// Choose returns a pseudo-random number in [0, n) that derives from the scenario's seed. The
-	// argument "stream" names what is being chosen. Each stream is a separate sequence, so that one
+	// stream argument names what is being chosen. Each stream is a separate sequence, so that one
 	// kind of choice does not depend on how many choices of another kind were made.
 	Choose(stream string, n uint64) uint64
 	// Access imitates a request to a resource that the lock protects, such as a database. It calls
