@@ -1,6 +1,6 @@
 package locksim
 
-// This file has locksim probe --fast-forward, and the hidden command that its players run.
+// This file has locksim probe --fast-forward, and the hidden command that its workers run.
 
 import (
 	"context"
@@ -65,13 +65,13 @@ func (f *probeFlags) adviseOnLease(lease time.Duration, usual string) string {
 	return usual + " To keep this lease, add --fast-forward, which skips the time in which all programs sleep."
 }
 
-// startPlayers starts the processes that play the probes of --fast-forward.
-func (f *probeFlags) startPlayers() (*fastforward.Pool, error) {
+// startPool starts the processes that play the probes of --fast-forward.
+func (f *probeFlags) startPool() (*fastforward.Pool, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	return fastforward.Start(append([]string{self, playerName}, f.arguments("fast-forward", "list")...))
+	return fastforward.Start(append([]string{self, fastForwardWorkerName}, f.arguments("fast-forward", "list")...))
 }
 
 // skippedNote returns the note for a run whose probes the pool has played.
@@ -82,13 +82,13 @@ func skippedNote(pool *fastforward.Pool, began time.Time) string {
 		humanize.Duration(pool.Played().Round(time.Second)), humanize.Duration(time.Since(began).Round(time.Second)))
 }
 
-// playerName is the name of the command that a player runs.
-const playerName = "player"
+// fastForwardWorkerName is the name of the command that a worker of the pool runs.
+const fastForwardWorkerName = "fast-forward-worker"
 
-func playerCommand() *cobra.Command {
+func fastForwardWorkerCommand() *cobra.Command {
 	var f probeFlags
 	cmd := &cobra.Command{
-		Use: playerName, Hidden: true, Args: f.application.Args,
+		Use: fastForwardWorkerName, Hidden: true, Args: f.application.Args,
 		Short: "Play the probes of locksim probe --fast-forward (internal)",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := f.prepare(cmd); err != nil {

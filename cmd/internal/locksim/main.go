@@ -55,7 +55,7 @@ For shell completion, see locksim completion --help.`,
 	cli.AddGroup(root, "Test a lock:", probeCommand(), runCommand(), replayCommand(), checkCommand())
 	cli.AddGroup(root, "Set up:", initCommand(), listCommand(), doctorCommand())
 	cli.AddGroup(root, "Test at scale:", sweepCommand())
-	root.AddCommand(clientcmd.New(lookup.Live()), playerCommand())
+	root.AddCommand(clientcmd.New(lookup.Live()), fastForwardWorkerCommand())
 	root.CompletionOptions.HiddenDefaultCmd = true
 	return root
 }

@@ -50,7 +50,7 @@ func (f *probeFlags) probe(ctx context.Context, c explore.Config, out *output) (
 	began := time.Now()
 	var pool *fastforward.Pool
 	if f.fastForward {
-		if pool, err = f.startPlayers(); err != nil {
+		if pool, err = f.startPool(); err != nil {
 			return nil, fmt.Errorf("--fast-forward: %w", err)
 		}
 		defer pool.Close()

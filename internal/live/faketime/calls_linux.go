@@ -55,7 +55,8 @@ const (
 
 // deadlineRules returns the rules for the calls that may take a time of the wall clock.
 func (tr *tree) deadlineRules() []trace.Rule {
-	// The argument "arg" points to an array of timespec, whose element "i" is the time.
+	// rule returns the rule for a call whose argument number arg points to an array of timespec.
+	// Element i of that array is the time.
 	rule := func(call uint64, arg, i int, when ...trace.Condition) trace.Rule {
 		enter := func(t *trace.Thread) { tr.correctDeadline(t, arg, i) }
 		return trace.Rule{Call: call, When: append(when, trace.NotNull(arg)), Enter: enter}

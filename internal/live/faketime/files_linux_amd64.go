@@ -13,7 +13,7 @@ import (
 )
 
 func (s *Skipper) fileRules() []trace.Rule {
-	// The argument "arg" points to where the call stores its result.
+	// look returns the rule for a call whose argument number arg points to where it stores its result.
 	look := func(call uint64, arg int, decode func(*trace.Thread, uint64) fileStatus) trace.Rule {
 		return trace.Rule{Call: call, Enter: func(t *trace.Thread) {
 			if s.members[t.Process].role == program {

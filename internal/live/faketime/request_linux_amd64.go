@@ -102,7 +102,7 @@ func (s *Skipper) clock(id int64) *Clock {
 // is a program under test, and may name its clock.
 func (s *Skipper) readEnvironment(t *trace.Thread) {
 	m := s.members[t.Process]
-	if m.role == player {
+	if m.role == worker {
 		m.role = server
 	}
 	environ, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", t.Process)) // fails only if the process has been killed

@@ -78,7 +78,7 @@ func init() {
 const trialTimeout = time.Minute
 
 // runTrial runs this executable with the given os.Args[0], and returns its output. The program's input ends when the
-// function "start" has returned.
+// start function has returned.
 func runTrial(name string, start func(*exec.Cmd, func(error)) error) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), trialTimeout)
 	defer cancel()

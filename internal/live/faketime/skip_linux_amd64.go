@@ -29,8 +29,8 @@ type Skipper struct {
 	// observed is the argument of Observe.
 	observed atomic.Pointer[func() Delays]
 
-	// mu guards the changes of the map "members", and its use by other goroutines than the tracer's. That goroutine
-	// alone uses the other fields.
+	// mu guards the changes of the members map, and its use by other goroutines than the tracer's.
+	// That goroutine alone uses the other fields.
 	mu      sync.Mutex
 	members map[int]*member // by the ID of the process
 	threads map[*trace.Thread]*thread
@@ -43,7 +43,7 @@ type Skipper struct {
 	// clocks has the wall clocks, by their IDs. The one with the ID 0 has no offset.
 	clocks  map[int64]*Clock
 	transit transit
-	// origin is the time from which the method "now" counts.
+	// origin is the time from which the now method counts.
 	origin time.Time
 	// next is no later than the next timeout.
 	next time.Duration
@@ -71,7 +71,7 @@ type member struct {
 type role int
 
 const (
-	player  role = iota // the first process
+	worker  role = iota // the first process
 	program             // a process that belongs to a child.Family, as the programs under test do
 	server              // any other descendant of the first process
 )

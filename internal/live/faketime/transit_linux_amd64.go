@@ -60,7 +60,7 @@ const maxLookup = 15 * time.Second
 
 func (s *Skipper) transitRules() []trace.Rule {
 	s.transit.listening = map[uint16]*member{}
-	// The function "note" gets a copy of the descriptor in the call's first argument, and must close it.
+	// with calls note with a copy of the descriptor in the call's first argument. note must close the copy.
 	with := func(t *trace.Thread, note func(t *trace.Thread, own int)) {
 		own, err := borrow(t.Process, int(int32(t.Call.Args[0])))
 		if err == nil {

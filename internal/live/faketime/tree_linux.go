@@ -82,7 +82,7 @@ func (tr *tree) exit(t *trace.Thread) {
 	}
 }
 
-// attach makes p follow its clock. The function "open" returns the patched vDSO of the process with the given ID.
+// attach makes p follow its clock. The open function returns the patched vDSO of the process with the given ID.
 func (p *process) attach(id int, open func(id int) (*vdso, error)) {
 	v, err := open(id)
 	c := p.clock
