@@ -12,12 +12,11 @@
 //
 //   - An entry is a planned probe, and a run is one result of playing it. A job is a run that is
 //     waiting or in progress.
-//   - A symptom is something wrong that the checker has found in a run, and a failure is one symptom
-//     of one probe. The workload gives each failure a name, its mechanism.
+//   - A failure is one symptom (see package workload) of one probe. The workload gives each failure a
+//     name, its mechanism.
 //   - A bug is a failure that is a violation, and that no declaration of the lock would allow.
 //   - To shrink a failure is to find a simpler probe with the same failure. A group is the failures
 //     that shrink to the same probe, and is reported as one finding.
-//   - A baseline is a file with the IDs of known findings, which do not fail a run.
 //
 // Begin reading at [Run], and at the type engine. schedule.go and entry.go decide which probes run
 // and how often, queue.go and package limiter when they start, failure.go when a symptom counts,

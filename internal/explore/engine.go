@@ -107,7 +107,7 @@ type engine struct {
 	scenario scenario.Scenario
 	workload workload.Workload
 	// player plays the probes on this host. If there is a Remote, it plays none.
-	player player
+	player checkingPlayer
 	queue  queue
 	// delegated counts the jobs that were sent to the Remote, by the hash of their assignment.
 	delegated map[[sha256.Size]byte]int
@@ -174,7 +174,7 @@ func newEngine(w workload.Workload, subject subjects.Subject, s scenario.Scenari
 		subject:   subject,
 		scenario:  s,
 		workload:  w,
-		player:    newPlayer(w, subject, s, c.Backends),
+		player:    newCheckingPlayer(w, subject, s, c.Backends),
 		delegated: map[[sha256.Size]byte]int{},
 		began:     time.Now(),
 	}

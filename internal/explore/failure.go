@@ -74,7 +74,7 @@ func (f *failure) runs() []run { return f.entry.runs[f.first:] }
 // run returns the first run that showed f.
 func (f *failure) run() *executor.Result { return f.sightings[0].Result }
 
-// confirm sets the field "confirmed" of the groups. An accepted group needs no confirmation,
+// confirm sets group.confirmed for each of the groups. An accepted group needs no confirmation,
 // because the baseline shows that it is real. Any other group is confirmed if one of its failures is.
 // In the groups that remain, failures with the same symptom may confirm each other; see addUp.
 func (e *engine) confirm(groups []*group) {

@@ -22,7 +22,7 @@ import (
 
 // regroup shrinks the failures so far, and returns a group for each finding, the gravest first.
 //
-// The result "examined" has the failures whose probes may need repeating: the one that names each
+// The second result has the failures whose probes may need repeating: the one that names each
 // group (group.failure), and the next that may confirm an unconfirmed group. It includes those of the
 // groups that are then merged into another as side effects, or are left out as unconfirmed warnings.
 func (e *engine) regroup() (groups []*group, examined []*failure) {
@@ -117,12 +117,12 @@ func mayBeSideEffect(s verdict.Symptom) bool {
 // A short lease is measured with a holder that has crashed. If the holder lives, the same bug shows
 // as two holders without any fault. So a short lease accompanies those, although in other probes.
 func (g *group) accompanies(graver *group) bool {
-	// The function "alone" reports whether the failure f showed without graver. It did not in two
-	// cases. First, the run of f also showed a failure that belongs to graver, and that is listed
-	// before f. Second, the probe of f contains a script that graver has shown to give two holders.
-	// The second case does not apply to a symptom of liveness: two holders explain a lost lease, for
-	// example, but not a call that hangs.
-	alone := func(f *failure) bool {
+	// showedAlone reports whether the failure f showed without graver. It did not in two cases. First,
+	// the run of f also showed a failure that belongs to graver, and that is listed before f. Second,
+	// the probe of f contains a script that graver has shown to give two holders. The second case does
+	// not apply to a symptom of liveness: two holders explain a lost lease, for example, but not a
+	// call that hangs.
+	showedAlone := func(f *failure) bool {
 		earlier := f.entry.failures[:slices.Index(f.entry.failures, f)] // the checker lists the gravest first
 		sameRun := func(s sighting) bool { return s.Result == f.run() }
 		beside := slices.ContainsFunc(earlier, func(m *failure) bool {
@@ -135,9 +135,9 @@ func (g *group) accompanies(graver *group) bool {
 	case g.symptom.Kind == verdict.ShortLease && plainOverlap:
 		return true
 	case g.entry == graver.entry:
-		return !alone(g.failure)
+		return !showedAlone(g.failure)
 	}
-	return !slices.ContainsFunc(g.members, alone)
+	return !slices.ContainsFunc(g.members, showedAlone)
 }
 
 // id returns the ID of a finding whose simplest failure is f. The ID begins with the kind of the

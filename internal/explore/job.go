@@ -31,9 +31,9 @@ type job struct {
 	// done gets the results of play, on the goroutine that runs the queue. An error from done ends the
 	// present call of queue.step.
 	done func(*executor.Result, error) error
-	// The function "late", if set, gets the results in place of done if the job was still running
+	// doneLate, if set, gets the results in place of done if the job was still running
 	// when the exploration ended or was reset; see queue.endLate.
-	late func(report)
+	doneLate func(report)
 }
 
 // A report has the results of a job.
@@ -47,19 +47,19 @@ type report struct {
 	played string
 }
 
-// A player plays the probes of one subject on this host, and checks them.
-type player struct{ workload.Player }
+// A checkingPlayer plays the probes of one subject on this host, and checks them.
+type checkingPlayer struct{ workload.Player }
 
-// newPlayer returns the player of the workload w, for the subject and the backend of s.
-func newPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) player {
+// newCheckingPlayer returns the player of the workload w, for the subject and the backend of s.
+func newCheckingPlayer(w workload.Workload, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) checkingPlayer {
 	setting := workload.Setting{Subject: subject, Backend: s.Backend, Backends: backends}
-	return player{w.NewPlayer(setting)}
+	return checkingPlayer{w.NewPlayer(setting)}
 }
 
 // play plays and checks the probe of s. With an error, the result has what happened until then, or
 // is nil. If the end of ctx has interrupted the probe, the result keeps only the harm that came
 // before; see cutShort.
-func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
+func (p checkingPlayer) play(ctx context.Context, s scenario.Scenario, a workload.Assignment) (*executor.Result, error) {
 	interrupt := make(chan time.Time, 1)
 	defer context.AfterFunc(ctx, func() { interrupt <- time.Now() })()
 	r, err := p.Play(ctx, s, a)
@@ -77,7 +77,7 @@ func (p player) play(ctx context.Context, s scenario.Scenario, a workload.Assign
 }
 
 // request returns what the limiter must know about the assignment a.
-func (p player) request(a workload.Assignment) limiter.Request {
+func (p checkingPlayer) request(a workload.Assignment) limiter.Request {
 	lane := p.Lane(a.Probe)
 	return limiter.Request{Alone: lane == workload.AloneLane, Serial: lane == workload.ServerLane, Retries: a.Retries}
 }

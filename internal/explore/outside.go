@@ -40,7 +40,7 @@ func (e *engine) Begin(a workload.Assignment) (await func(context.Context) (*exe
 		finish(report{result: r, err: err})
 		return nil
 	})
-	j.late = finish
+	j.doneLate = finish
 	j.order = []int{-1} // ahead of every part of the queue
 	e.queue.push(j)
 	return func(ctx context.Context) (*executor.Result, error) {
@@ -78,7 +78,7 @@ func (e *engine) Measure(ctx context.Context, probes []script.Probe, retry int) 
 			}
 			return err
 		})
-		j.late = func(r report) { e.addSample(r, began) }
+		j.doneLate = func(r report) { e.addSample(r, began) }
 		// Samples go ahead of every part of the queue. The caller waits for the slowest of them, so the
 		// longest scripts start first.
 		j.order = []int{-1, -len(p.Calls()), i}

@@ -37,7 +37,7 @@ func (e *engine) Preview(probes []script.Probe) {
 			e.addPreview(report{result: r, err: err}, began)
 			return nil // the planned run of the probe will meet the same error
 		})
-		j.late = func(r report) { e.addPreview(r, began) }
+		j.doneLate = func(r report) { e.addPreview(r, began) }
 		j.wanted = func() bool {
 			began = e.ended
 			return !e.started

@@ -111,7 +111,7 @@ func Replay(
 	if err != nil {
 		return nil, err
 	}
-	p := newPlayer(w, subject, s, backends)
+	p := newCheckingPlayer(w, subject, s, backends)
 	r, err := p.play(ctx, s, workload.Assignment{Placement: executor.Fresh})
 	if err := errors.Join(err, p.Close()); err != nil {
 		return nil, err

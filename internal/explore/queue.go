@@ -33,7 +33,7 @@ type queue struct {
 	// completions has a channel for each running job, on which that job reports its end. Unless
 	// inOrder is set, all are the same channel, so that the first job to end is received first.
 	completions []chan completion
-	// overloaded is set while the function "done" or "late" is called for a job during which the host
+	// overloaded is set while done or doneLate is called for a job during which the host
 	// was overloaded.
 	overloaded bool
 }
@@ -139,12 +139,12 @@ func (q *queue) widest() int {
 	return q.width()
 }
 
-// endLate passes the results of c to the function "late" of its job, if it has one. In a simulation
+// endLate passes the results of c to the doneLate function of its job, if it has one. In a simulation
 // (inOrder) it drops them instead. Which simulated runs had finished when the exploration ended is
 // a matter of chance, and the summary must not depend on chance.
 func (q *queue) endLate(c completion) {
-	if c.late != nil && !q.inOrder {
-		c.late(c.report)
+	if c.doneLate != nil && !q.inOrder {
+		c.doneLate(c.report)
 	}
 }
 
@@ -168,7 +168,7 @@ func (q *queue) start(ctx context.Context, j *job, place *limiter.Place) {
 }
 
 // clear drops the waiting jobs, and waits for the running ones. Their results go to endLate, and
-// not to their function "done".
+// not to their done function.
 func (q *queue) clear() {
 	for _, completed := range q.completions {
 		c := <-completed

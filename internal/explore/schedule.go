@@ -81,7 +81,7 @@ func (e *engine) enqueue(x *entry) {
 		x.job.started = time.Now()
 		return e.stillWanted(x)
 	}
-	x.job.late = func(r report) { e.recordLate(x, r) }
+	x.job.doneLate = func(r report) { e.recordLate(x, r) }
 	if !e.List {
 		e.queue.push(x.job)
 	}

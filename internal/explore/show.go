@@ -132,7 +132,7 @@ func (e *engine) groupOf(s *announcement) *group {
 	return nil
 }
 
-// followUp tells the user if the status or the ID of s has changed. The argument "ended" says that no
+// followUp tells the user if the status or the ID of s has changed. If ended is true, no
 // more probes will run.
 func (e *engine) followUp(s *announcement, ended bool) {
 	if s.status == withdrawn {

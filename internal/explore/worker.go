@@ -24,7 +24,7 @@ import (
 // were passed to Add, so whoever sends a job cannot choose a command.
 type Worker struct {
 	// players has the player of each subject, by the subject's name.
-	players map[string]player
+	players map[string]checkingPlayer
 	// bases has the scenario that all probes of a subject share, by the subject's name.
 	bases map[string]scenario.Scenario
 	// share admits the probes of all subjects, in the order in which they arrive.
@@ -33,7 +33,7 @@ type Worker struct {
 
 // NewWorker returns a Worker without subjects. The caller must call Close.
 func NewWorker() *Worker {
-	return &Worker{players: map[string]player{}, bases: map[string]scenario.Scenario{}, share: limiter.New().NewShare()}
+	return &Worker{players: map[string]checkingPlayer{}, bases: map[string]scenario.Scenario{}, share: limiter.New().NewShare()}
 }
 
 // Add lets w play the probes of a Run that has the same arguments. It fails if the server does not
@@ -41,7 +41,7 @@ func NewWorker() *Worker {
 func (w *Worker) Add(ctx context.Context, subject subjects.Subject, s scenario.Scenario, backends []backend.Kind) error {
 	chosen := registry.ForSubject(subject)
 	s = baseScenario(chosen, subject, s)
-	p := newPlayer(chosen, subject, s, backends)
+	p := newCheckingPlayer(chosen, subject, s, backends)
 	w.players[subject.Name] = p
 	w.bases[subject.Name] = s
 	if scenario.Simulated(s.Backend) {
@@ -104,7 +104,7 @@ func (w *Worker) PlayFastForward(ctx context.Context, job []byte) ([]byte, error
 
 // A remoteJob is a job that a Worker has received.
 type remoteJob struct {
-	player     player
+	player     checkingPlayer
 	scenario   scenario.Scenario
 	assignment workload.Assignment
 }

@@ -9,8 +9,6 @@
 //
 // # Terms
 //
-//   - A seed is the number from which all random choices of a run are made, including its plan,
-//     which is the list of faults to inject.
 //   - The offset of a seed is its distance from the first seed of the campaign.
 //   - A shard is a range of consecutive seeds of a campaign.
 //   - The trace hash is a hash of every decision in a simulated run. Simulating the same scenario
