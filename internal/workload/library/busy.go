@@ -20,7 +20,7 @@ import (
 // whileBusy runs the given function, which makes one call of the victim, while one of the victim's
 // connections is busy. To keep the connection busy, the victim tries another lock, and the request
 // of that try is delayed. A library with a pool must then use a second connection for the call.
-func (p *player) whileBusy(call func()) {
+func (p *probeRunner) whileBusy(call func()) {
 	// If the victim was restarted and still needs its warm-up, do that now. The delay would otherwise
 	// hit a request of the warm-up.
 	p.warmUp()
@@ -70,11 +70,11 @@ func (p *player) whileBusy(call func()) {
 }
 
 // awaitOvertaking waits for a call of the victim to return while an earlier request is delayed. The
-// call began at the time "since", and the function "returned" reports whether it is over.
+// call began at the time "since", and returned() reports whether it is over.
 //
 // The wait is short, because it may be in vain. If the client has only one connection or thread, the
 // call cannot return until the delay ends.
-func (p *player) awaitOvertaking(since time.Duration, returned func() bool) {
+func (p *probeRunner) awaitOvertaking(since time.Duration, returned func() bool) {
 	overtakes := func(q wire.Request) bool { return q.Client == victim && q.Delivered > 0 }
 	if !p.Await(timing.Overtake(p.Lease), returned) && slices.ContainsFunc(p.Log(since), overtakes) {
 		// A later request has reached the server, so the call is making progress. Wait once more.

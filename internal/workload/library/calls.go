@@ -2,7 +2,7 @@ package library
 
 // This file has the calls that the clients make, and the waits for their results. An acquire is an
 // *executor.Acquisition, which also stands for the lease once the lock is granted. The calls and
-// waits do nothing while the player is halted; see the type player.
+// waits do nothing while the runner is halted; see the type probeRunner.
 
 import (
 	"time"
@@ -17,10 +17,10 @@ import (
 // The options of an exclusive acquire that waits for the lock, and of one that only tries it.
 var blocking, trying = subject.Options{}, subject.Options{Try: true}
 
-// startOn makes a client begin an acquire, and returns without waiting for the result. The parameter
-// "lock" is an index into p.locks, which grows as needed. startOn returns nil if the player has
+// startOn makes a client begin an acquire, and returns without waiting for the result. The lock
+// parameter is an index into p.locks, which grows as needed. startOn returns nil if the runner has
 // halted.
-func (p *player) startOn(lock, client int, o subject.Options) *executor.Acquisition {
+func (p *probeRunner) startOn(lock, client int, o subject.Options) *executor.Acquisition {
 	if client == victim {
 		p.warmUp()
 	}
@@ -40,13 +40,13 @@ func (p *player) startOn(lock, client int, o subject.Options) *executor.Acquisit
 }
 
 // start is like startOn, for the first lock, which is the one under test.
-func (p *player) start(client int, o subject.Options) *executor.Acquisition {
+func (p *probeRunner) start(client int, o subject.Options) *executor.Acquisition {
 	return p.startOn(0, client, o)
 }
 
 // startAs is like start, for one of the threads that a sequence names, such as A or B. It remembers
 // the acquire, so that the thread's later calls, such as a release, apply to that acquire.
-func (p *player) startAs(h script.Holder, o subject.Options) *executor.Acquisition {
+func (p *probeRunner) startAs(h script.Holder, o subject.Options) *executor.Acquisition {
 	a := p.start(h.Role(), o)
 	if a != nil {
 		p.holders[h] = a
@@ -56,12 +56,12 @@ func (p *player) startAs(h script.Holder, o subject.Options) *executor.Acquisiti
 
 // rival returns the latest acquire that the contender has begun through startAs, or nil if there is
 // none.
-func (p *player) rival() *executor.Acquisition { return p.holders[script.B] }
+func (p *probeRunner) rival() *executor.Acquisition { return p.holders[script.B] }
 
 // warmUp lets a victim that was restarted acquire and release a separate lock once, so that the new
 // process is connected before its calls are timed. It does nothing unless the victim has been
 // restarted since its last warm-up.
-func (p *player) warmUp() {
+func (p *probeRunner) warmUp() {
 	if p.cold && !p.halted() {
 		p.cold = false
 		p.fail(p.WarmUp(0, victim))
@@ -69,7 +69,7 @@ func (p *player) warmUp() {
 }
 
 // acquire makes a blocking acquire of the first lock, and waits until it is granted.
-func (p *player) acquire(client int) *executor.Acquisition {
+func (p *probeRunner) acquire(client int) *executor.Acquisition {
 	a := p.start(client, blocking)
 	p.awaitGrant(a)
 	return a
@@ -77,7 +77,7 @@ func (p *player) acquire(client int) *executor.Acquisition {
 
 // try makes an acquire of the first lock that is refused if the lock is held, and waits for the
 // result.
-func (p *player) try(client int) *executor.Acquisition {
+func (p *probeRunner) try(client int) *executor.Acquisition {
 	a := p.start(client, trying)
 	p.finish(a)
 	return a
@@ -88,8 +88,8 @@ func (p *player) try(client int) *executor.Acquisition {
 // library would repeat it.
 //
 // insist returns true if an acquire was granted, or if none is waiting any more. It returns false at
-// once if the player has already halted.
-func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
+// once if the runner has already halted.
+func (p *probeRunner) insist(left func() time.Duration, set ...*executor.Acquisition) bool {
 	if p.halted() {
 		return false
 	}
@@ -104,7 +104,7 @@ func (p *player) insist(left func() time.Duration, set ...*executor.Acquisition)
 
 // awaitGrant waits until one acquire of the set is granted, for as long as a correct lock may need.
 // If that time runs out while an acquire is still waiting, it aborts the probe.
-func (p *player) awaitGrant(set ...*executor.Acquisition) {
+func (p *probeRunner) awaitGrant(set ...*executor.Acquisition) {
 	if !p.insist(p.Timer(timing.Beyond(p.LivenessTimeout(p.scope(set)))), set...) {
 		p.abort("an acquire was not granted in time, but the lock may have been held")
 	}
@@ -113,13 +113,15 @@ func (p *player) awaitGrant(set ...*executor.Acquisition) {
 // awaitTakeover waits until one acquire of the set is granted, but at most for p.Expiry. That is
 // enough time to get the lock from a holder that does not renew. Unlike awaitGrant, awaitTakeover
 // lets the probe go on without a grant, because the holder may rightly have kept the lock.
-func (p *player) awaitTakeover(set ...*executor.Acquisition) { p.insist(p.Timer(p.Expiry), set...) }
+func (p *probeRunner) awaitTakeover(set ...*executor.Acquisition) {
+	p.insist(p.Timer(p.Expiry), set...)
+}
 
 // awaitQueued waits briefly until the acquire has returned, or its requests show that it is waiting
 // for the lock. If no such requests come, awaitQueued returns after a short time, because not every
 // waiter polls. A waiter may even send nothing at all, if it waits for a mutex inside its own
 // process.
-func (p *player) awaitQueued(a *executor.Acquisition) {
+func (p *probeRunner) awaitQueued(a *executor.Acquisition) {
 	// Wait for the first request.
 	p.await(p.brief(), func() bool {
 		s := a.Status()
@@ -135,7 +137,7 @@ func (p *player) awaitQueued(a *executor.Acquisition) {
 
 // finish waits until all calls on the acquires of the set have returned, and aborts the probe if a
 // call hangs.
-func (p *player) finish(set ...*executor.Acquisition) {
+func (p *probeRunner) finish(set ...*executor.Acquisition) {
 	if p.stage == afterScript && p.fault.armed() {
 		// While a fault lasts, a call may be blocked although the library is correct. For example, the
 		// victim is paused in the middle of a transaction, and the server makes the contender's call wait
@@ -151,7 +153,7 @@ func (p *player) finish(set ...*executor.Acquisition) {
 }
 
 // begin begins the call op on the lease of each acquire, and does not wait for the results.
-func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
+func (p *probeRunner) begin(op history.Op, set ...*executor.Acquisition) {
 	for _, a := range set {
 		if !p.halted() {
 			a.Call(op)
@@ -162,8 +164,8 @@ func (p *player) begin(op history.Op, set ...*executor.Acquisition) {
 // call makes the call op on the lease of each acquire, and waits for the results. It skips acquires
 // that hold no lease. A sequence assumes that its acquires were granted, but after a fault one of
 // them may still be waiting.
-func (p *player) call(op history.Op, set ...*executor.Acquisition) {
-	set = where(set, holding)
+func (p *probeRunner) call(op history.Op, set ...*executor.Acquisition) {
+	set = filter(set, holding)
 	p.begin(op, set...)
 	p.finish(set...)
 }
@@ -171,24 +173,24 @@ func (p *player) call(op history.Op, set ...*executor.Acquisition) {
 // release ends the acquires one after another, and waits for each. It cancels an acquire that is
 // waiting, and releases one that was granted. If the holder has acquired the lock again by a reentry,
 // that inner acquire is released too.
-func (p *player) release(set ...*executor.Acquisition) {
+func (p *probeRunner) release(set ...*executor.Acquisition) {
 	for _, a := range set {
-		p.end(a, func() { p.finish(a) })
+		p.cancelOrRelease(a, func() { p.finish(a) })
 	}
 }
 
 // releaseWithin is like release, but goes on without aborting if a call has not returned within
 // limit. With a limit of 0, it only begins the calls.
-func (p *player) releaseWithin(limit time.Duration, set ...*executor.Acquisition) {
+func (p *probeRunner) releaseWithin(limit time.Duration, set ...*executor.Acquisition) {
 	for _, a := range set {
-		p.end(a, func() { p.wait(limit, none(busy, a)) })
+		p.cancelOrRelease(a, func() { p.wait(limit, none(busy, a)) })
 	}
 }
 
-// The method "end" cancels the acquire if it is waiting, and releases its lease if it has one. An
+// cancelOrRelease cancels the acquire if it is waiting, and releases its lease if it has one. An
 // acquire may need both, because the grant can win the race with the cancellation. After each of
-// the two calls, "end" calls finish() to wait for the result.
-func (p *player) end(a *executor.Acquisition, finish func()) {
+// the two calls, it calls finish to wait for the result.
+func (p *probeRunner) cancelOrRelease(a *executor.Acquisition, finish func()) {
 	if !p.halted() && waiting(a) {
 		a.Cancel()
 		finish()
@@ -215,14 +217,14 @@ func (p *player) end(a *executor.Acquisition, finish func()) {
 // and fill does nothing.
 //
 // If leases are fixed, those of the extra clients would expire during a long probe, and more than one
-// permit would be free. So the player calls fill again from time to time, and the extra clients then
+// permit would be free. So the runner calls fill again from time to time, and the extra clients then
 // release their permits and acquire new ones. If leases are renewed, a further call does nothing.
-func (p *player) fill() {
+func (p *probeRunner) fill() {
 	if len(p.all) > 0 && !p.fixed() {
 		return
 	}
 	for client := script.Roles; client < p.scenario.Clients; client++ {
-		p.release(where(p.all, func(a *executor.Acquisition) bool { return a.Status().Client == client })...)
+		p.release(filter(p.all, func(a *executor.Acquisition) bool { return a.Status().Client == client })...)
 		p.acquire(client)
 	}
 }

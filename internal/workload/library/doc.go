@@ -6,13 +6,9 @@
 // Playing a probe means making the clients' calls and injecting the faults. That code judges
 // nothing: package linearizability later finds in the history whatever the probe has provoked.
 //
-// Three clients of a probe have a role. (The probe of a semaphore has extra clients, which only take
-// up its spare permits; see player.fill.) The roles are:
-//
-//   - The victim is the client under test. A fault hits either the victim or the store.
-//   - The contender competes with the victim for the lock. The contender's acquire is called the
-//     rival.
-//   - The observer tries the lock. A try that must be refused is called a challenge.
+// Package script describes the three clients that have a role: the victim, the contender and the
+// observer. The contender's acquire is called the rival. A try of the observer that must be refused
+// is called a challenge.
 //
 // The clients play a script until the fault fires. The reaction and the recovery then replace the
 // rest of the script. The reaction is what the clients do while the fault lasts. The recovery
@@ -35,27 +31,19 @@
 // Some further terms:
 //
 //   - A step is a named part of a probe. The time and the requests of each step are recorded.
-//   - A sequence is a generated script, such as "A.acquire+B.wait+A.release". The letters name the
-//     threads that make its calls (script.Holder): A and A2 in the victim, B in the contender, and C
-//     in the observer.
-//   - The player is the object that plays one probe. When a fault fires or the probe is aborted, the
-//     player halts: its calls and waits do nothing, so the rest of the script is skipped. After a
-//     fault, the player then resumes with the reaction.
-//   - The Driver (executor.Driver) makes the player's calls, injects its faults, and has the clock.
+//   - The runner (probeRunner) is the object that plays one probe. When a fault fires or the probe is
+//     aborted, the runner halts: its calls and waits do nothing, so the rest of the script is
+//     skipped. After a fault, the runner then resumes with the reaction.
 //   - A fault is armed from when it is injected until it is ended, even if it has already fired.
-//   - The first lock is the one under test. A few scripts also use other locks.
-//   - A lease is fixed if the library does not renew it in the background.
 //   - A lease is stale if it has ended, and its holder has not released it.
-//   - A loss signal is a library's way to tell a holder that it has lost its lease.
 //   - A period is how long the lock may stay taken after its holder has died: the ttl, or the
 //     measured time of a takeover if that is longer.
 //   - A session is a client's registration with the store, which heartbeats keep alive. In some
 //     libraries, all leases of a client end when its session expires.
-//   - The plan is the list of a lock's probes.
 //   - A sample is a whole run without faults. Samples serve to measure the lock and to plan probes.
 //
-// To see how one probe is played, begin at Play in play.go, and at the type player. The scripts are
-// in sequence.go and scripts.go, the reactions in reactions.go, and the recovery in recovery.go. To
-// see which probes there are, begin at plan.go. The names of failures are in name.go, and
-// workload.go connects the package to package explore.
+// To see how one probe is played, begin at Play in play.go, and at probeRunner in runner.go. The
+// scripts are in sequence.go and scripts.go, the reactions in reactions.go, and the recovery in
+// recovery.go. To see which probes there are, begin at plan.go. The names of failures are in name.go,
+// and workload.go connects the package to package explore.
 package library

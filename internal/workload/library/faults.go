@@ -1,7 +1,7 @@
 package library
 
 // This file begins and ends the faults of a probe. A fault is first armed. It then fires, either at
-// once or when the victim sends a chosen request, and lasts until the player ends it.
+// once or when the victim sends a chosen request, and lasts until the runner ends it.
 
 import (
 	"github.com/lockproof/lockproof/fault"
@@ -9,8 +9,8 @@ import (
 
 // faultStep plays the step in which the probe's fault is to begin. It arms the first fault, and the
 // second if that is aimed at a request. (script.CutOff is armed later; see cutOff.) It then runs
-// the function "body" as the step with the given name.
-func (p *player) faultStep(name string, body func()) {
+// the body function as the step with the given name.
+func (p *probeRunner) faultStep(name string, body func()) {
 	// If the victim was restarted and still needs its warm-up, do that now. The fault would otherwise
 	// hit a request of the warm-up.
 	p.warmUp()
@@ -32,7 +32,7 @@ func (p *player) faultStep(name string, body func()) {
 }
 
 // arm injects the fault f, unless the probe has no such fault.
-func (p *player) arm(f *injection) {
+func (p *probeRunner) arm(f *injection) {
 	if f.Effect == "" {
 		return
 	}
@@ -47,9 +47,9 @@ func (p *player) arm(f *injection) {
 
 // The probe's first fault is aimed at one request, and disarm is called once that request is past due.
 // If that fault is still armed and has not fired, the request never came. disarm then removes the
-// probe's faults, so that they cannot hit a later call. It also halts the player, because without the
+// probe's faults, so that they cannot hit a later call. It also halts the runner, because without the
 // fault the rest of the script would test nothing new.
-func (p *player) disarm() {
+func (p *probeRunner) disarm() {
 	if !p.first.armed() || p.first.fired() {
 		return
 	}
@@ -60,9 +60,9 @@ func (p *player) disarm() {
 	}
 }
 
-// endFault ends the fault f, or removes it if it has not fired. It does so even if the player has
+// endFault ends the fault f, or removes it if it has not fired. It does so even if the runner has
 // halted, so that no fault outlives its probe.
-func (p *player) endFault(f *injection) {
+func (p *probeRunner) endFault(f *injection) {
 	if !f.armed() {
 		return
 	}
@@ -83,16 +83,16 @@ func (p *player) endFault(f *injection) {
 	p.queryLeases()
 }
 
-// heal ends the current fault, unless the player has halted. The current fault is the probe's first
+// heal ends the current fault, unless the runner has halted. The current fault is the probe's first
 // fault or, once the clients have begun to react to a second fault, that one.
-func (p *player) heal() {
+func (p *probeRunner) heal() {
 	if !p.halted() {
 		p.endFault(p.fault)
 	}
 }
 
 // crash kills the process of the client with the given role, and starts a new process.
-func (p *player) crash(role int) {
+func (p *probeRunner) crash(role int) {
 	if p.halted() {
 		return
 	}
@@ -106,7 +106,7 @@ func (p *player) crash(role int) {
 }
 
 // kill kills the victim's process, and returns a function that starts a new one.
-func (p *player) kill() (restart func()) {
+func (p *probeRunner) kill() (restart func()) {
 	if p.halted() {
 		return func() {}
 	}

@@ -123,7 +123,7 @@ func harmfulStep(r *executor.Result, s verdict.Symptom) string {
 		return ""
 	case s.Kind == verdict.TwoHolders && s.Client == script.Victim:
 		// The victim has become the second holder during its late release, but a release grants nothing.
-		// Just before, in StepRetry, the victim tried the lock again, and the player waited only briefly
+		// Just before, in StepRetry, the victim tried the lock again, and the runner waited only briefly
 		// for the result. So the grant must be the result of that try.
 		return script.StepRetry
 	}

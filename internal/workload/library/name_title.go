@@ -41,8 +41,8 @@ func titleOf(m workload.Mechanism, p script.Probe) string {
 	words := symptomtext.Describe(m.Symptom)
 	cause := p.Fault.Effect.Noun()
 	switch {
-	case titles[m.Kind()] != "":
-		return titles[m.Kind()]
+	case writtenTitles[m.Kind()] != "":
+		return writtenTitles[m.Kind()]
 	case m.Symptom == verdict.Blocked && p.HasFault():
 		cause = "a brief fault " + placeOf(p)
 	case m.Trigger == workload.AnyFault:
@@ -87,12 +87,12 @@ func causeIn(calls script.Sequence) string {
 		return ""
 	}
 	last := features[len(features)-1]
-	return cmp.Or(causes[last], "a "+last)
+	return cmp.Or(causePhrases[last], "a "+last)
 }
 
-// The map "causes" has a noun phrase for each feature (see causeIn) whose name cannot be used as a
-// noun in a title.
-var causes = map[string]string{
+// causePhrases has a noun phrase for each feature (see causeIn) whose name cannot be used as a noun
+// in a title.
+var causePhrases = map[string]string{
 	script.FeatureThread:    "a second thread",
 	script.FeatureShared:    "a shared acquire",
 	script.VerbCancel:       "a canceled wait",
@@ -106,9 +106,9 @@ var causes = map[string]string{
 	script.VerbClose:        "closing a client",
 }
 
-// The map "titles" has the titles that are written by hand, because they explain a finding better
-// than the name of the probe's script or fault would. A key is a Mechanism.Kind: call/trigger/symptom.
-var titles = map[string]string{
+// writtenTitles has the titles that are written by hand, because they explain a finding better than
+// the name of the probe's script or fault would. A key is a Mechanism.Kind: call/trigger/symptom.
+var writtenTitles = map[string]string{
 	"release/late/two-holders": "A late release removes the next holder's lock",
 	"release/late/lease-lost":  "A late release ends the next holder's lease",
 	"retry/any/two-holders":    "A client that lost the lock takes it from the next holder",
@@ -119,9 +119,9 @@ var titles = map[string]string{
 	"lock/any/stuck":           "A fault leaves the lock held, since it never expires",
 }
 
-// The map "optional" has the calls that a correct library need not support, such as a reentry. It
-// maps each call to the capability that an adapter declares if its library does support the call.
-var optional = map[string]protocol.Capability{
+// optionalCalls has the calls that a correct library need not support, such as a reentry. It maps
+// each call to the capability that an adapter declares if its library does support the call.
+var optionalCalls = map[string]protocol.Capability{
 	script.VerbReenter:     protocol.CanReenter,
 	script.VerbReadInWrite: protocol.CanReadInWrite,
 	script.VerbDowngrade:   protocol.CanDowngrade,
@@ -132,9 +132,9 @@ func adviceOn(m workload.Mechanism, p script.Probe, grade verdict.Grade) string 
 	calls := p.Calls()
 	refused := m.Trigger == workload.NoFault && (m.Symptom == verdict.CallFails || m.Symptom == verdict.CallHangs)
 	switch {
-	case refused && len(calls) > 0 && optional[calls[len(calls)-1].Verb()] != "":
+	case refused && len(calls) > 0 && optionalCalls[calls[len(calls)-1].Verb()] != "":
 		return fmt.Sprintf("If the library refuses this call on purpose, the adapter must not have the ability %s.",
-			optional[calls[len(calls)-1].Verb()])
+			optionalCalls[calls[len(calls)-1].Verb()])
 	case !p.HasFault() && slices.Contains(calls.Features(), script.VerbBusy):
 		return "A busy pool hands out another connection. " +
 			"If the lock belongs to a connection, keep that out of the pool from the acquire to the release."

@@ -19,7 +19,7 @@ const tooSlow = "a lease ended too soon to test it; a try or a canceled acquire 
 // lock. The arguments, if any, are acquires whose leases should keep the observer out. If one of
 // these leases may have expired merely because the probe was slow, the try proves nothing, and the
 // probe is marked as skipped.
-func (p *player) challenge(holders ...*executor.Acquisition) {
+func (p *probeRunner) challenge(holders ...*executor.Acquisition) {
 	p.release(p.try(observer))
 	if !p.halted() && some(p.outlived, holders) {
 		p.skip(tooSlow)
@@ -27,7 +27,7 @@ func (p *player) challenge(holders ...*executor.Acquisition) {
 }
 
 // challengeAll lets the observer try each lock that is held, in each mode that must be refused.
-func (p *player) challengeAll() {
+func (p *probeRunner) challengeAll() {
 	// An observer that already holds the lock has nothing to try. One that already waits for the lock
 	// need not try either, because a lock that would wrongly grant a try would also wrongly grant the
 	// waiting acquire.
@@ -44,7 +44,7 @@ func (p *player) challengeAll() {
 		try(0, false)
 	}
 	// Only an exclusive holder excludes a shared try.
-	if holders := where(p.ofRoles, p.current); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
+	if holders := filter(p.ofRoles, p.current); p.sharedMode && len(holders) > 0 && !some(shared, holders) {
 		try(0, true)
 	}
 	// Some sequences let the victim hold a second lock. p.other is its acquire of that lock.
@@ -53,8 +53,9 @@ func (p *player) challengeAll() {
 	}
 }
 
-// The method "keep" tests that the given leases exclude the observer, and then releases the leases.
-func (p *player) keep(set ...*executor.Acquisition) {
+// challengeAndRelease tests that the given leases exclude the observer, and then releases the
+// leases.
+func (p *probeRunner) challengeAndRelease(set ...*executor.Acquisition) {
 	p.challenge(set...)
 	// If the library sends renewals, test that they work: challenge again once a lease that was not
 	// renewed would have expired.
@@ -67,16 +68,16 @@ func (p *player) keep(set ...*executor.Acquisition) {
 
 // takeTurn lets a client acquire the first lock. The observer challenges the lease, and the client
 // then releases it.
-func (p *player) takeTurn(client int, o subject.Options) *executor.Acquisition {
+func (p *probeRunner) takeTurn(client int, o subject.Options) *executor.Acquisition {
 	a := p.start(client, o)
 	p.awaitGrant(a)
-	p.keep(a)
+	p.challengeAndRelease(a)
 	return a
 }
 
 // tryFor lets the observer try the first lock again and again, until it is granted or limit has
 // passed. The observer then releases the lock.
-func (p *player) tryFor(limit time.Duration) {
+func (p *probeRunner) tryFor(limit time.Duration) {
 	a := p.try(observer)
 	p.repeat(p.Timer(limit), func() bool { return granted(a) }, func() {
 		p.sleep(timing.TryEvery(p.Lease))
@@ -92,7 +93,7 @@ func (p *player) tryFor(limit time.Duration) {
 }
 
 // acquireFor is like tryFor, but the observer makes a blocking acquire.
-func (p *player) acquireFor(limit time.Duration) {
+func (p *probeRunner) acquireFor(limit time.Duration) {
 	a := p.start(observer, blocking)
 	p.insist(p.Timer(limit), a)
 	p.release(a)
@@ -102,7 +103,7 @@ func (p *player) acquireFor(limit time.Duration) {
 // lets such requests go on for p.Silence, so awaitSilence waits somewhat longer than that before it
 // gives up. A library that goes on renewing or polling after its release has leaked a background
 // thread.
-func (p *player) awaitSilence() {
+func (p *probeRunner) awaitSilence() {
 	p.sleep(p.gap())
 	p.await(timing.Beyond(p.Silence), p.silent)
 }

@@ -40,16 +40,16 @@ type planner struct {
 	// scriptOf maps the first part of a probe's name, such as "release" in "release/1/crash", to the
 	// script that the probe plays.
 	scriptOf map[string]string
-	// The user may select probes by name (Exploration.Only). The field "followed" has those of the
+	// The user may select probes by name (Exploration.Only). This field has those of the
 	// names that may match follow-ups. They must be kept, because follow-ups are planned only after
 	// their parents have run, and cannot be matched before then.
 	followed []string
-	// The field "continued" has the outcomes for which continuations have been planned. An outcome is a
-	// kind of fault, together with the state in which that fault has left the clients. Normally only
-	// the first parent with each outcome gets continuations.
+	// continued has the outcomes for which continuations have been planned. An outcome is a kind of
+	// fault, together with the state in which that fault has left the clients. Normally only the first
+	// parent with each outcome gets continuations.
 	continued map[outcome]bool
 	// A second fault is aimed at a request that the victim sends only because of the first fault. The
-	// field "covered" has the kinds of requests that need no such fault, because other probes are aimed
+	// covered field has the kinds of requests that need no such fault, because other probes are aimed
 	// at them already. A key is the name of an operation, such as "SET", or a text such as "retry of
 	// SET in acquire".
 	covered map[string]bool

@@ -57,7 +57,7 @@ func (e *planner) checkProxied(ctx context.Context, points []request) error {
 		if err != nil {
 			return err
 		}
-		for _, r := range where(results, workload.Accuses) {
+		for _, r := range filter(results, workload.Accuses) {
 			e.Adopt(r)
 		}
 		// In the second probe, a grant to the contender shows a bypass only if it comes promptly,
@@ -120,7 +120,7 @@ func takenUnseen(r *executor.Result) bool {
 // requests which the proxy saw did not take the lock. A run with a violation does not count, because
 // a bug in the lock may explain it.
 //
-// The result "from" is when the fault fired, and "to" is when the contender was granted the lock.
+// The interval begins when the fault fired, and ends when the contender was granted the lock.
 func overtakenUnseen(r *executor.Result) (from, to time.Duration, ok bool) {
 	rival := firstReturn(r, script.Contender)
 	own := firstReturn(r, script.Victim)

@@ -36,17 +36,17 @@ func withstood(x workload.Planned) bool {
 // retries reports whether the victim of x retries its call after the fault.
 func retries(x workload.Planned) bool { return x.Probe().Reaction == script.Retries }
 
-// The method parents returns the probes from which planContinuations and planSecondFaults derive
-// follow-ups. The order matters: if several parents leave the clients in the same state, or make
-// the victim send the same kind of request, only the first of them gets the follow-ups for that
-// state or request.
+// parents returns the probes from which planContinuations and planSecondFaults derive follow-ups.
+// The order matters: if several parents leave the clients in the same state, or make the victim
+// send the same kind of request, only the first of them gets the follow-ups for that state or
+// request.
 func (e *planner) parents() []workload.Planned {
 	all := e.Where(func(x workload.Planned) bool {
 		return withstood(x) && mayBeFollowed(x.Probe()) && !e.passedByChance(x.Probe())
 	})
 	// Put the probes in which the victim retries its call last, because the retry may have cleared
 	// what the fault left behind.
-	last := where(all, retries)
+	last := filter(all, retries)
 	return append(slices.DeleteFunc(all, retries), last...)
 }
 
@@ -73,9 +73,9 @@ func (e *planner) passedByChance(p script.Probe) bool {
 type outcome struct {
 	trigger workload.Trigger
 	script.Situation
-	// The field pending tells two kinds of failed release apart, which look alike to the victim. It
-	// is set if a request never reached the server, which therefore still has the lease. It is not
-	// set if only a reply was lost.
+	// pending tells two kinds of failed release apart, which look alike to the victim. It is set if a
+	// request never reached the server, which therefore still has the lease. It is not set if only a
+	// reply was lost.
 	pending bool
 }
 
@@ -141,7 +141,7 @@ func (e *planner) planSecondFaultsOf(p script.Probe, r *executor.Result) {
 	count := map[string]int{} // the requests so far, by operation, to aim at "the 2nd GET"
 	index := 0                // the new requests so far
 	var previous wire.Request
-	for _, q := range where(r.Requests[span.First:], ofVictim) {
+	for _, q := range filter(r.Requests[span.First:], ofVictim) {
 		count[q.Op]++
 		// If q retries a request that a fault has hit, give q a key of its own. Otherwise q would not
 		// count as new, because its operation is covered already. In a step that polls or renews
@@ -198,7 +198,7 @@ type survival struct {
 func (e *planner) planSurvivors() {
 	parents := e.Where(func(x workload.Planned) bool { return withstood(x) && maySurvive(x.Probe()) })
 	// Put the probes with a retry first, because they get both follow-ups.
-	first := where(parents, retries)
+	first := filter(parents, retries)
 	for _, x := range append(first, slices.DeleteFunc(parents, retries)...) {
 		p := x.Probe()
 		left := x.Result().Outcome.Situation
@@ -244,9 +244,9 @@ func maySurvive(p script.Probe) bool {
 	return leftAlone || p.Reaction == script.Retries
 }
 
-// The constant batch is how many scripts spendBudget plans at a time. There are too many long
-// scripts to plan them all at once.
-const batch = 5000
+// scriptsPerBatch is how many scripts spendBudget plans at a time. There are too many long scripts
+// to plan them all at once.
+const scriptsPerBatch = 5000
 
 // spendBudget runs further probes in stages, until the time of e.Budget is used up. The stages are:
 //
@@ -260,7 +260,7 @@ func (e *planner) spendBudget(ctx context.Context) error {
 		planned := len(e.Plan())
 		for s := range script.Sequences(e.abilities(), n) {
 			e.Add(script.Probe{Script: s.String()})
-			if len(e.Plan())-planned < batch {
+			if len(e.Plan())-planned < scriptsPerBatch {
 				continue
 			}
 			if more, err := e.RunInBudget(ctx); !more {

@@ -22,7 +22,7 @@ import (
 )
 
 // sample runs each of the scripts without a fault, and adds the runs to e.samples. A script runs
-// twice, or once in the simulator, where runs do not differ. The argument "retry" is the number of
+// twice, or once in the simulator, where runs do not differ. The retry argument is the number of
 // earlier attempts at this measurement.
 func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*executor.Result, error) {
 	var probes []script.Probe
@@ -41,8 +41,8 @@ func (e *planner) sample(ctx context.Context, retry int, scripts ...string) ([]*
 	return results, nil
 }
 
-// The method measure runs the samples that measure the lock, and stores the result in e.Profile. It
-// sets e.Incomplete if the host was too busy, or if the profile contradicts the contract.
+// measure runs the samples that measure the lock, and stores the result in e.Profile. It sets
+// e.Incomplete if the host was too busy, or if the profile contradicts the contract.
 func (e *planner) measure(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
@@ -149,7 +149,7 @@ func (e *planner) sampleLease(ctx context.Context, retry int, once *executor.Res
 			return nil, nil, err
 		}
 		expiries = ofScript(results, script.Crashed)
-		uses = where(results, func(r *executor.Result) bool { return !slices.Contains(expiries, r) })
+		uses = filter(results, func(r *executor.Result) bool { return !slices.Contains(expiries, r) })
 	}
 	e.measureExpiry(once, expiries)
 	if len(uses) == 0 || e.Profile.Permanent || !similarWaits(assumed, limits.NewTiming(e.Profile, ttl)) {
@@ -328,7 +328,7 @@ func (e *planner) measureHold(m *history.Profile, r *executor.Result) {
 		if every := e.interval(r, script.Victim, hold); every > 0 {
 			afterFirstLease := func(q wire.Request) bool { return q.Sent > hold.From+e.Scenario.TTL.D() }
 			m.RenewEvery = shorter(m.RenewEvery, every)
-			e.laterRenewals = append(e.laterRenewals, where(stepRequests(r, script.StepHold), afterFirstLease))
+			e.laterRenewals = append(e.laterRenewals, filter(stepRequests(r, script.StepHold), afterFirstLease))
 		}
 		m.Session = m.Session || e.repeatsOnlyIdleOps(stepLog(r, script.StepHold))
 	}
@@ -355,14 +355,14 @@ func (e *planner) repeatsOnlyIdleOps(requests []wire.Request) bool {
 // often the client renews or polls. It returns 0 if no request is repeated. Requests in quick
 // succession count as one.
 func (e *planner) interval(r *executor.Result, client int, step executor.StepSpan) time.Duration {
-	requests := where(r.Requests[step.First:step.End], func(q wire.Request) bool {
+	requests := filter(r.Requests[step.First:step.End], func(q wire.Request) bool {
 		// Leave out requests with the operation "Wait". Such a request watches a record, and returns
 		// when another client writes it. So its timing says nothing about this client.
 		return q.Client == client && !q.Background && q.Op != "Wait"
 	})
-	// The function repetitions times each operation separately. But a holder's renewals may use
-	// several operations, so merge the holder's requests under one empty Op. Do not merge an
-	// operation that an idle client sends too, because it may be a ping and not a renewal.
+	// repetitions times each operation separately. But a holder's renewals may use several operations,
+	// so merge the holder's requests under one empty Op. Do not merge an operation that an idle client
+	// sends too, because it may be a ping and not a renewal.
 	for i, q := range requests {
 		if client == script.Victim && !e.idleOps[q.Op] {
 			requests[i].Op = ""
@@ -387,7 +387,7 @@ func (e *planner) interval(r *executor.Result, client int, step executor.StepSpa
 }
 
 // repetitions returns the gaps between the requests of the operation that is repeated most often. It
-// leaves out gaps that are no longer than the argument "succession", because requests so close
+// leaves out gaps that are no longer than the succession argument, because requests so close
 // together belong to one renewal or poll.
 func repetitions(requests []wire.Request, succession time.Duration) (most []time.Duration) {
 	last := map[string]time.Duration{} // when each operation was last sent

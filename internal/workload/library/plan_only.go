@@ -120,7 +120,7 @@ func (e *planner) scriptInstead(name string) []workload.Planned {
 // be called when the plan has the scripts without faults, and nothing else. The first site, an acquire
 // of a free lock, is always needed, because checkProxied uses its requests.
 func (e *planner) neededSites(sites []string) []string {
-	faults := where(e.Only, func(name string) bool { return e.Find(name) == nil })
+	faults := filter(e.Only, func(name string) bool { return e.Find(name) == nil })
 	switch {
 	case len(e.Only) > 0 && len(faults) == 0:
 		return sites[:1]
@@ -146,7 +146,7 @@ func (e *planner) neededSites(sites []string) []string {
 		call := string(stepOf(sites[i]).Call)
 		last[call] = max(last[call], i)
 	}
-	return where(sites, func(site string) bool { return slices.Index(sites, site) <= last[string(stepOf(site).Call)] })
+	return filter(sites, func(site string) bool { return slices.Index(sites, site) <= last[string(stepOf(site).Call)] })
 }
 
 // selectsFollowUp reports whether Only selects the follow-up p.

@@ -30,7 +30,7 @@ func (e *planner) preview(once *executor.Result) {
 		rank, _ := workload.Yield(history.KindLibrary, p)
 		return rank
 	}
-	probes = where(probes, func(p script.Probe) bool {
+	probes = filter(probes, func(p script.Probe) bool {
 		_, likely := workload.Yield(history.KindLibrary, p)
 		if p.FindScript().Title != "" { // the hand-written scripts are samples, or need the measured times
 			return slices.Contains(e.Only, p.Name())
@@ -106,18 +106,18 @@ func (e *planner) previewFaults(m history.Profile, once *executor.Result) (probe
 			}
 		}
 	}
-	return where(probes, func(p script.Probe) bool { return e.Unsupported[p.FaultName()] == "" })
+	return filter(probes, func(p script.Probe) bool { return e.Unsupported[p.FaultName()] == "" })
 }
 
 // requestsOfOnce returns the requests of the victim's acquire and those of its release in r, a run of
 // script.Once.
 func requestsOfOnce(r *executor.Result) (acquire, release []wire.Request) {
 	during := func(op history.Op) []wire.Request {
-		events := where(r.History, func(ev history.Event) bool { return ev.Op == op && ev.Client == script.Victim })
+		events := filter(r.History, func(ev history.Event) bool { return ev.Op == op && ev.Client == script.Victim })
 		if len(events) < 2 { // the call has not both begun and returned
 			return nil
 		}
-		return where(r.Requests, func(q wire.Request) bool {
+		return filter(r.Requests, func(q wire.Request) bool {
 			return q.Client == script.Victim && !q.Background && events[0].Time() <= q.Sent && q.Sent <= events[1].Time()
 		})
 	}

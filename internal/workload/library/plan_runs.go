@@ -14,13 +14,13 @@ import (
 
 // ofScript returns the runs of the script with the given name.
 func ofScript(runs []*executor.Result, name string) []*executor.Result {
-	return where(runs, func(r *executor.Result) bool { return r.Scenario.Probe.Script == name })
+	return filter(runs, func(r *executor.Result) bool { return r.Scenario.Probe.Script == name })
 }
 
 // allStalled reports whether the host stalled in every one of the runs, so that none of them can be
 // trusted as a measurement.
 func allStalled(runs []*executor.Result) bool {
-	return len(where(runs, workload.Stalled)) == len(runs)
+	return len(filter(runs, workload.Stalled)) == len(runs)
 }
 
 func isGrant(e history.Event) bool { return e.Op == history.OpAcquire && e.Phase == history.OK }
@@ -37,10 +37,10 @@ func findStep(r *executor.Result, name string) (executor.StepSpan, bool) {
 // stepLog returns all requests that the victim sent during the named step of r.
 func stepLog(r *executor.Result, name string) []wire.Request {
 	s, _ := findStep(r, name)
-	return where(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == script.Victim })
+	return filter(r.Requests[s.First:s.End], func(q wire.Request) bool { return q.Client == script.Victim })
 }
 
 // stepRequests is like stepLog, without the requests that only set up or maintain a connection.
 func stepRequests(r *executor.Result, name string) []wire.Request {
-	return where(stepLog(r, name), func(q wire.Request) bool { return !q.Background })
+	return filter(stepLog(r, name), func(q wire.Request) bool { return !q.Background })
 }

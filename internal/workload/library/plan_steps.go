@@ -132,8 +132,8 @@ func (e *planner) sampleWithoutStalls(ctx context.Context, scripts []string) (ru
 			return nil, err
 		}
 		settled := func(r *executor.Result) bool { return !slices.Contains(scripts, r.Scenario.Probe.Script) }
-		runs = append(where(runs, settled), again...)
-		scripts = where(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
+		runs = append(filter(runs, settled), again...)
+		scripts = filter(scripts, func(name string) bool { return allStalled(ofScript(again, name)) })
 	}
 	// These scripts stalled in every run of every attempt.
 	if len(scripts) > 0 {
@@ -224,7 +224,7 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 		call.Step = name
 	}
 	e.scriptOf[call.Step] = name
-	runs = where(runs, func(r *executor.Result) bool {
+	runs = filter(runs, func(r *executor.Result) bool {
 		_, reached := findStep(r, step.Name)
 		return reached
 	})
@@ -277,9 +277,9 @@ func (e *planner) planStep(name string, runs []*executor.Result) (points []reque
 	return points, complete
 }
 
-// The type "request" describes a point of a step. The zero value stands for the start of the step.
-// Any other value stands for a request of the victim. The field nth counts the step's requests that
-// have the same operation, from 1: for the second GET, nth is 2.
+// A request describes a point of a step. The zero value stands for the start of the step. Any other
+// value stands for a request of the victim. The field nth counts the step's requests that have the
+// same operation, from 1: for the second GET, nth is 2.
 type request struct {
 	wire.Request
 	nth int
@@ -348,10 +348,9 @@ func (e *planner) faultsAt(step script.Step, q request) iter.Seq2[fault.Fault, s
 	}
 }
 
-// The method "points" returns the requests at which to probe a step. Normally these are the
-// requests that the step has in both the first and the last of the runs. The result "complete" is
-// false if some requests were left out, because they vary between those two runs or are repeated
-// polls.
+// points returns the requests at which to probe a step. Normally these are the requests that the
+// step has in both the first and the last of the runs. complete is false if some
+// requests were left out, because they vary between those two runs or are repeated polls.
 func (e *planner) points(step script.Step, runs []*executor.Result) (points []request, complete bool) {
 	first, last := stepRequests(runs[0], step.Name), stepRequests(runs[len(runs)-1], step.Name)
 	points = commonPoints(step, first, last)
@@ -403,7 +402,7 @@ func commonPoints(step script.Step, first, last []wire.Request) (points []reques
 		if q.Opaque {
 			poll = seen[q.Op] > maxOpaqueRepeats
 		}
-		inLast := len(where(last, func(other wire.Request) bool { return other.Op == q.Op }))
+		inLast := len(filter(last, func(other wire.Request) bool { return other.Op == q.Op }))
 		if seen[q.Op] <= inLast && (!poll || !step.Repeats) {
 			texts[q.Text] = true
 			points = append(points, request{q, seen[q.Op]})

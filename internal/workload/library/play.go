@@ -17,17 +17,17 @@ import (
 // result's Outcome.Status is therefore still empty, unless a fault did not fire. In that case it is
 // executor.ProbeNotReached.
 //
-// The parameter "at" says whether the clients get new processes, or may reuse those of earlier
-// probes. The parameter "measures" is true for a sample, a run from which the lock is measured or
+// The placement says whether the clients get new processes, or may reuse those of earlier
+// probes. isSample is true for a sample, a run from which the lock is measured or
 // probes are planned.
 //
 // The errors are those of executor.Lab.Run. If Play fails, the result has what happened before the
 // error, or is nil.
 func Play(
-	ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, at executor.Placement, measures bool,
+	ctx context.Context, lab *executor.Lab, subject subjects.Subject, s scenario.Scenario, placement executor.Placement, isSample bool,
 ) (*executor.Result, error) {
 	s = s.WithVariant(subject)
-	p := &player{
+	p := &probeRunner{
 		Timing:     limits.NewTiming(s.Probe.Profile, s.TTL.D()),
 		probe:      *s.Probe,
 		scenario:   s,
@@ -43,7 +43,7 @@ func Play(
 		// Give both the victim and the contender a new process, to provoke a collision of IDs. Some
 		// libraries take a holder's ID from a counter in its process, so two new processes choose the
 		// same ID. The victim's late release may then free the contender's lock.
-		at = executor.Fresh
+		placement = executor.Fresh
 	}
 	// The victim may be a client that other probes use too, but only if this probe cannot damage that
 	// client. So the probe must have no fault, and no call such as a crash.
@@ -51,7 +51,7 @@ func Play(
 	// The victim of a sample must be new too, because faults are aimed at the requests that a sample
 	// shows. In a run with a fault the victim is new, and a new client may send other requests than a
 	// used one.
-	keeps := !disturbs && !measures && at != executor.Fresh
+	keeps := !disturbs && !isSample && placement != executor.Fresh
 	var r *executor.Result
 	play := func(d *executor.Driver) error {
 		p.Driver = d
@@ -64,7 +64,7 @@ func Play(
 	err := lab.Run(ctx, executor.RunSpec{
 		Subject:     subject,
 		Scenario:    s,
-		Placement:   at,
+		Placement:   placement,
 		Fault:       p.first.Fault,
 		KeepsVictim: keeps,
 		Play:        play,
@@ -82,13 +82,13 @@ func Play(
 
 // play plays the whole probe: the script, and then a reaction and a recovery for each fault that
 // fires.
-func (p *player) play() {
+func (p *probeRunner) play() {
 	p.fill()
 	p.playScript()
 	if p.stage != aborted {
 		p.stage = afterScript
 	}
-	// If the second fault fires during these calls, the player halts, and they return early.
+	// If the second fault fires during these calls, the runner halts, and they return early.
 	if p.first.fired() {
 		p.react()
 		p.noteSituation()
@@ -101,8 +101,8 @@ func (p *player) play() {
 		p.endFault(&p.first)
 	}
 	if p.second.fired() {
-		// The player halted when the second fault fired. Making that fault the current one ends the
-		// halt; see player.halted.
+		// The runner halted when the second fault fired. Making that fault the current one ends the
+		// halt; see probeRunner.halted.
 		p.fault = &p.second
 		// The halt may have come in the middle of a challenge, and left the observer with the lock or
 		// with a try in progress. End those acquires, so that they are not in the contender's way.
@@ -120,9 +120,9 @@ func (p *player) play() {
 // each is waiting, holds a lease, has a stale one, or has failed to release one. From that state,
 // the planner generates continuations for later probes.
 //
-// Nothing is recorded if the player has halted. Nothing is recorded after a crash of the victim
+// Nothing is recorded if the runner has halted. Nothing is recorded after a crash of the victim
 // either, because its new process remembers nothing of the fault.
-func (p *player) noteSituation() {
+func (p *probeRunner) noteSituation() {
 	lease := func(a *executor.Acquisition) script.Lease {
 		switch {
 		case status(a).Unreleased:
@@ -143,7 +143,7 @@ func (p *player) noteSituation() {
 
 // result returns what has happened so far. "stuck" is true if the simulator has given up on a
 // subject that hangs.
-func (p *player) result(stuck bool) *executor.Result {
+func (p *probeRunner) result(stuck bool) *executor.Result {
 	r := p.Record(p.began, p.locks, stuck)
 	r.Scenario = p.scenario
 	r.Params.Profile = &p.scenario.Probe.Profile

@@ -14,9 +14,9 @@ import (
 	"github.com/lockproof/lockproof/locktest/subject"
 )
 
-// react plays the reaction to the current fault, and ends the fault. If the player halts meanwhile,
+// react plays the reaction to the current fault, and ends the fault. If the runner halts meanwhile,
 // the fault may remain armed, and the method play ends it later.
-func (p *player) react() {
+func (p *probeRunner) react() {
 	switch p.fault.reaction {
 	case script.Stays, script.Leaves:
 		p.takeOver()
@@ -49,7 +49,7 @@ func (p *player) react() {
 
 // takeOver plays the reactions Stays and Leaves, in which the contender acquires the lock. The kind
 // of fault decides whether the contender does so during the fault or after it.
-func (p *player) takeOver() {
+func (p *probeRunner) takeOver() {
 	switch info := p.fault.Effect.Info(); {
 	case info.Blocks:
 		// The victim makes no progress until the fault ends, so its lease can expire meanwhile.
@@ -77,8 +77,8 @@ func (p *player) takeOver() {
 
 // contend lets the contender acquire the lock during a fault that holds the victim up, and then
 // ends the fault. If the probe's second fault is script.CutOff, contend begins that fault instead,
-// which halts the player.
-func (p *player) contend() {
+// which halts the runner.
+func (p *probeRunner) contend() {
 	// End the contender's acquires from the script, and begin a new one.
 	p.release(p.of[contender]...)
 	p.cutOff()
@@ -88,7 +88,7 @@ func (p *player) contend() {
 	// have kept its lease, for example by repeating the request on another connection, so that the
 	// contender is still waiting. In that case, let the victim release to make way for the contender.
 	if waiting(rival) && p.fault.Effect == fault.DelayRequest {
-		held := where(p.of[victim], holding)
+		held := filter(p.of[victim], holding)
 		p.wait(p.brief(), none(busy, held...))
 		if some(holding, held) && !some(busy, held) {
 			p.releaseWithin(p.brief(), held...)
@@ -106,7 +106,7 @@ func (p *player) contend() {
 
 // goOn is like contend, for a fault that has ended or that does not hold the victim up. It first
 // lets the victim's call go on.
-func (p *player) goOn() {
+func (p *probeRunner) goOn() {
 	// script.CutOff must begin before the victim's next renewal, so go straight to contend, which
 	// begins it.
 	if p.probe.Second == script.CutOff {
@@ -114,7 +114,7 @@ func (p *player) goOn() {
 		return
 	}
 	p.settle()
-	if held := where(p.of[contender], holding); len(held) > 0 {
+	if held := filter(p.of[contender], holding); len(held) > 0 {
 		// Test that the victim's call has not freed the lock that the contender holds.
 		p.challenge(held...)
 	}
@@ -124,7 +124,7 @@ func (p *player) goOn() {
 // tryOften plays the reaction Tries. It is like contend, but the contender tries the lock much more
 // often than a waiter polls. The contender thus gets the lock as soon as it expires, which exposes
 // a victim that treats its lease as valid for only slightly too long.
-func (p *player) tryOften() {
+func (p *probeRunner) tryOften() {
 	p.release(p.of[contender]...)
 	won := func() bool { return holding(p.rival()) }
 	p.repeat(p.Timer(timing.Beyond(p.Period)), won, func() {
@@ -145,7 +145,7 @@ func (p *player) tryOften() {
 // That exposes a call that needs two requests, and is not safe between them. For example, c0 reads
 // that the lock is free, and its write is delayed. c1 takes the lock meanwhile. The write of c0 then
 // arrives, and must not give c0 the lock too.
-func (p *player) cutIn() {
+func (p *probeRunner) cutIn() {
 	p.release(p.of[contender]...)
 	rival := p.startAs(script.B, trying)
 	p.finish(rival)
@@ -172,7 +172,7 @@ func (p *player) cutIn() {
 // Some libraries take a holder's ID from a count of the attempts that its process has made. The
 // victim got the free lock at its first attempt. So does the contender now, and both have the same
 // ID.
-func (p *player) outlast() {
+func (p *probeRunner) outlast() {
 	if p.fault.Target == fault.Store {
 		// Nobody can acquire the lock until the store is back.
 		p.await(p.Expiry, func() bool { return false })
@@ -191,7 +191,7 @@ func (p *player) outlast() {
 // cancel plays the reactions Cancels and CancelsEarly. It cancels the victim's call while a request
 // or reply of that call is held back. It ends the fault once the call has returned, or after limit.
 // A library must not leave the lock taken for a caller that has given up.
-func (p *player) cancel(limit time.Duration) {
+func (p *probeRunner) cancel(limit time.Duration) {
 	p.interrupt()
 	p.wait(limit, none(busy, p.of[victim]...))
 	p.heal()
@@ -201,9 +201,9 @@ func (p *player) cancel(limit time.Duration) {
 
 // overlap plays the reaction Overlaps. The victim makes its next call while its earlier request or
 // reply is still in flight: a release if it holds the lock, and otherwise an acquire.
-func (p *player) overlap() {
+func (p *probeRunner) overlap() {
 	p.release(p.of[contender]...)
-	if held := where(p.of[victim], holding); len(held) > 0 {
+	if held := filter(p.of[victim], holding); len(held) > 0 {
 		p.releaseWithin(p.brief(), held...)
 		p.heal()
 		p.settle()
@@ -240,7 +240,7 @@ func (p *player) overlap() {
 // For example, an acquire of c0 writes its record, but fails because the reply is lost. c0 tries
 // again, finds its own record, and counts that as a grant. The library must then renew the record.
 // Otherwise the record expires before the new lease should end, and c1 gets the lock too early.
-func (p *player) retry() {
+func (p *probeRunner) retry() {
 	p.wait(timing.CallRecovery(p.Lease), p.callsSettled)
 	p.release(p.of[contender]...)
 	// A call that has no timeout returns only now, because the end of the fault resets its connection.
@@ -263,7 +263,7 @@ func (p *player) retry() {
 // script.CutOff, aimCutOff arms it to fire at the victim's next renewal. That renewal may be
 // overdue by now. The victim then sends it as soon as the delay ends, and cutOff would come too
 // late. In any other probe, aimCutOff does nothing.
-func (p *player) aimCutOff() {
+func (p *probeRunner) aimCutOff() {
 	delaysRenewal := p.first.AtRequest() && p.probe.FindStep().Holds()
 	if p.probe.Second == script.CutOff && delaysRenewal && !p.halted() {
 		p.second.Trigger = fault.Trigger{Op: p.first.Op, Moment: fault.Sent, Nth: 1}
@@ -272,13 +272,13 @@ func (p *player) aimCutOff() {
 }
 
 // cutOff begins the probe's second fault if that is script.CutOff and aimCutOff has not armed it. The
-// fault halts the player.
+// fault halts the runner.
 //
 // cutOff first waits until the victim has got over the first fault, and has been quiet for a
 // moment; see untilRest. It must not begin sooner, because a library may miscalculate its lease
 // only when it repeats the request that the fault has hit. It is not known how many requests that
 // takes, so the fault cannot be aimed at one of them.
-func (p *player) cutOff() {
+func (p *probeRunner) cutOff() {
 	if p.probe.Second != script.CutOff || p.second.armed() {
 		return
 	}
@@ -297,7 +297,7 @@ func (p *player) cutOff() {
 }
 
 // interrupt cancels the victim's calls that are in progress, and does not wait for them to return.
-func (p *player) interrupt() {
+func (p *probeRunner) interrupt() {
 	for _, a := range p.of[victim] {
 		if !p.halted() {
 			a.Interrupt()
@@ -306,7 +306,7 @@ func (p *player) interrupt() {
 }
 
 // unblock ends the fault, and lets the victim and the contender react to its end.
-func (p *player) unblock() {
+func (p *probeRunner) unblock() {
 	rival := p.rival()
 	blocked := waiting(rival)
 	p.heal()
@@ -326,7 +326,7 @@ func (p *player) unblock() {
 // settle waits briefly until the victim has reacted to the start or the end of the fault. That is,
 // its calls have returned or gone back to polling, and no request that the fault hit still awaits a
 // reply.
-func (p *player) settle() {
+func (p *probeRunner) settle() {
 	if p.fixed() {
 		// Use p.wait and not p.await, because p.await extends its limit when the host stalls, and a
 		// fixed lease could expire in that extra time.

@@ -19,10 +19,10 @@ import (
 
 // recoverWith plays the recovery. It begins with the calls of the given continuation, which may be
 // empty.
-func (p *player) recoverWith(continuation script.Sequence) {
-	// The observer may still hold the lock. If the fault fired during a challenge, the player halted
+func (p *probeRunner) recoverWith(continuation script.Sequence) {
+	// The observer may still hold the lock. If the fault fired during a challenge, the runner halted
 	// before it could release the observer's lease.
-	p.release(where(p.of[observer], holding)...)
+	p.release(filter(p.of[observer], holding)...)
 	if len(continuation) > 0 {
 		p.continueWith(continuation)
 	}
@@ -32,7 +32,7 @@ func (p *player) recoverWith(continuation script.Sequence) {
 
 // continueWith makes the calls of the continuation s, and tests the state in which they leave the
 // lock.
-func (p *player) continueWith(s script.Sequence) {
+func (p *probeRunner) continueWith(s script.Sequence) {
 	// Before the calls, rule out expiries that have nothing to do with them.
 	p.step(script.StepContinue, func() {
 		// The victim may have missed heartbeats during the fault, so its session may yet expire, and
@@ -57,22 +57,22 @@ func (p *player) continueWith(s script.Sequence) {
 	}
 	// If the victim has a new lease beside a stale one, the new lease must last. The library's state
 	// for the stale lease, such as a timer, must not end it.
-	if again := where(p.of[victim], p.current); len(again) > 0 && some(p.stale, p.of[victim]) {
-		p.keep(again...)
+	if again := filter(p.of[victim], p.current); len(again) > 0 && some(p.stale, p.of[victim]) {
+		p.challengeAndRelease(again...)
 	}
 	p.releaseAgingRival()
 }
 
 // releaseAgingRival releases the contender's lease if it is fixed, and so old that it might expire
 // during the next calls.
-func (p *player) releaseAgingRival() {
+func (p *probeRunner) releaseAgingRival() {
 	if p.older(p.rival(), timing.MaxRivalAge(p.Lease)) {
 		p.release(p.rival())
 	}
 }
 
 // resolve brings every acquire to an end, and tests that the lock is then available.
-func (p *player) resolve() {
+func (p *probeRunner) resolve() {
 	rival := p.rival()
 	// The end of the fault may just have freed the lock, so give a waiting contender a moment to get
 	// it. Its acquire is canceled below if it still waits. A cancellation in the middle of a grant
@@ -96,12 +96,12 @@ func (p *player) resolve() {
 	}
 	// The victim may still have leases although the lock has since been granted to another client.
 	// Let the victim use those stale leases.
-	if stale := where(where(p.of[victim], holding), p.superseded); len(stale) > 0 {
+	if stale := filter(filter(p.of[victim], holding), p.superseded); len(stale) > 0 {
 		p.releaseStale(stale)
 	}
 	p.step(script.StepRecover, func() {
 		p.release(p.of[contender]...)
-		p.release(where(p.of[victim], granted)...)
+		p.release(filter(p.of[victim], granted)...)
 		p.handOn()
 	})
 }
@@ -109,7 +109,7 @@ func (p *player) resolve() {
 // releaseStale plays a victim that has stale leases, which have ended but were not released. The
 // victim waits for the loss signal, acquires again, renews the stale leases, and releases them.
 // None of that may harm the next holder.
-func (p *player) releaseStale(stale []*executor.Acquisition) {
+func (p *probeRunner) releaseStale(stale []*executor.Acquisition) {
 	p.finish(stale...)
 	p.awaitLossSignal(stale...)
 	var again *executor.Acquisition
@@ -119,7 +119,7 @@ func (p *player) releaseStale(stale []*executor.Acquisition) {
 	if p.fault.reaction.ContenderLeaves() && !holding(p.rival()) {
 		p.step(script.StepRetry, func() { again = p.try(victim) })
 		if holding(again) {
-			p.keep(again)
+			p.challengeAndRelease(again)
 		}
 	}
 	// The remaining calls are made while the contender holds the lock, and must leave the
@@ -142,7 +142,7 @@ func (p *player) releaseStale(stale []*executor.Acquisition) {
 
 // installRival makes sure that the contender has a lease that will last for the next calls, and
 // acquires a new one if necessary. It reports whether the contender holds the lock.
-func (p *player) installRival() bool {
+func (p *probeRunner) installRival() bool {
 	p.releaseAgingRival()
 	if !holding(p.rival()) {
 		p.fill()
@@ -156,7 +156,7 @@ func (p *player) installRival() bool {
 
 // awaitLossSignal waits, for a limited time, until the victim knows that the given leases have
 // ended.
-func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
+func (p *probeRunner) awaitLossSignal(set ...*executor.Acquisition) {
 	if p.mustSignalLoss() {
 		p.await(p.victimTimeout(), none(p.unaware, set...))
 	}
@@ -167,7 +167,7 @@ func (p *player) awaitLossSignal(set ...*executor.Acquisition) {
 
 // handOn tests that the lock is available after all holders have released it. The lock goes first
 // to a victim that is still waiting, and then to the observer.
-func (p *player) handOn() {
+func (p *probeRunner) handOn() {
 	own := p.of[victim]
 	p.await(p.Expiry, none(waiting, own...))
 	if some(holding, own) && !some(waiting, own) {
@@ -185,7 +185,7 @@ func (p *player) handOn() {
 			p.finish(own...)
 			next = p.start(observer, blocking)
 		}
-		p.release(where(own, holding)...)
+		p.release(filter(own, holding)...)
 	}
 	p.awaitTakeover(next)
 	// The observer may still lack the lock because a release of the victim has failed, for example on
@@ -202,7 +202,7 @@ func (p *player) handOn() {
 }
 
 // reuse tests that the victim can acquire, hold and release the lock as it could before the fault.
-func (p *player) reuse() {
+func (p *probeRunner) reuse() {
 	if p.sessionAtRisk() > 0 {
 		p.holdOnOldSession()
 	}
@@ -232,7 +232,7 @@ func (p *player) reuse() {
 // The victim keeps the lease until that risk is over, and the observer waits for the lock meanwhile.
 // If the session does expire, the lease ends with it and the observer gets the lock. The victim must
 // then learn of the loss.
-func (p *player) holdOnOldSession() {
+func (p *probeRunner) holdOnOldSession() {
 	a := p.acquire(victim)
 	p.challenge(a)
 	next := p.start(observer, blocking)

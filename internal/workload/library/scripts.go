@@ -23,7 +23,7 @@ import (
 // playScript plays the probe's script, which is either a generated sequence or hand-written. Until
 // a fault fires, a script must make the same calls as in a run without the fault, because each
 // fault is aimed at a request that was seen in such a run.
-func (p *player) playScript() {
+func (p *probeRunner) playScript() {
 	if s, err := script.Parse(p.probe.Script); err == nil {
 		p.playSequence(s)
 		return
@@ -74,7 +74,7 @@ func (p *player) playScript() {
 }
 
 // hold lets the victim hold the lock for the time d, and then hand it to the contender.
-func (p *player) hold(d time.Duration) {
+func (p *probeRunner) hold(d time.Duration) {
 	a := p.acquire(victim)
 	p.step(script.StepHold, func() { p.defend(a, d) })
 	p.handOver(a)
@@ -84,7 +84,7 @@ func (p *player) hold(d time.Duration) {
 // defend lets the victim keep the given lease for the time d, while the contender waits for the
 // lock and the observer tries it regularly. It returns early if the contender or the observer is
 // granted the lock.
-func (p *player) defend(a *executor.Acquisition, d time.Duration) {
+func (p *probeRunner) defend(a *executor.Acquisition, d time.Duration) {
 	rival := p.startAs(script.B, blocking)
 	p.repeat(p.countdown(d), func() bool { return p.superseded(a) }, func() {
 		p.insist(p.countdown(timing.ChallengeEvery(p.Period)), rival)
@@ -96,7 +96,7 @@ func (p *player) defend(a *executor.Acquisition, d time.Duration) {
 
 // handOver releases the victim's lease, and lets the contender get the lock. The contender's
 // acquire was started by an earlier call of defend.
-func (p *player) handOver(a *executor.Acquisition) {
+func (p *probeRunner) handOver(a *executor.Acquisition) {
 	if p.superseded(a) {
 		// The victim has lost its lease, and another client has been granted the lock. Give the
 		// contender time to get the lock, in case that client was the observer. Then go on as in the
@@ -112,7 +112,7 @@ func (p *player) handOver(a *executor.Acquisition) {
 
 // expire crashes a holder, and lets the contender take over the lock. If the lease is declared
 // permanent, it tests that no takeover comes.
-func (p *player) expire() {
+func (p *probeRunner) expire() {
 	p.acquire(victim)
 	restart := p.kill()
 	if p.contract.Lease == history.Permanent {
@@ -154,7 +154,7 @@ func (p *player) expire() {
 
 // twoThreads lets a second thread of the holder try the lock, and then wait for it. That shows
 // whether the lock excludes the threads of one client from each other.
-func (p *player) twoThreads() {
+func (p *probeRunner) twoThreads() {
 	first := p.acquire(victim)
 	second := p.try(victim)
 	if !holding(second) {
@@ -173,7 +173,7 @@ func (p *player) twoThreads() {
 // longWait makes the victim wait for longer than a fixed lease lasts, and then tests the lease that
 // the victim gets. A faulty library computes the lease's expiry when the wait begins, and so gives
 // the victim a lease that has already expired.
-func (p *player) longWait() {
+func (p *probeRunner) longWait() {
 	held := p.acquire(contender)
 	waiter := p.start(victim, blocking)
 	p.awaitQueued(waiter)
@@ -196,7 +196,7 @@ func (p *player) longWait() {
 // takeOverTogether lets all three roles try the lock of a crashed holder at the same instant, to
 // find a race between takeovers. One lock gives only one chance to hit the race, so the script uses
 // many locks. That costs little time, because all the leases expire during one wait.
-func (p *player) takeOverTogether() {
+func (p *probeRunner) takeOverTogether() {
 	locks := 24
 	if !p.SendsRequests() {
 		// A lock that sends no requests may have a race that lasts for only one system call. Such a
@@ -228,7 +228,7 @@ func (p *player) takeOverTogether() {
 
 // burstSize returns two limits for a burst: a number of grants, and a duration. The burst ends when
 // it reaches either limit.
-func (p *player) burstSize() (grants int32, limit time.Duration) {
+func (p *probeRunner) burstSize() (grants int32, limit time.Duration) {
 	switch {
 	case scenario.Simulated(p.scenario.Backend):
 		// Few grants are enough in the simulator. It switches between clients only at their requests,
@@ -249,7 +249,7 @@ const burstHold = 2 * time.Millisecond
 // burst lets all three roles acquire and release the lock as fast as they can, each on a goroutine
 // of its own. That can find a race by chance. Other probes provoke a race by delaying a request, so
 // they miss a race that has no request in it.
-func (p *player) burst(o subject.Options) {
+func (p *probeRunner) burst(o subject.Options) {
 	grants, limit := p.burstSize()
 	from := p.Now()
 	// The other clients may keep an acquire from getting the lock for the whole burst. The acquire
@@ -259,7 +259,7 @@ func (p *player) burst(o subject.Options) {
 	var granted atomic.Int32
 	var hangs atomic.Bool
 	// turn makes one acquire, and releases the lock if it is granted. It uses the Driver's calls and
-	// waits, because those of the player are not safe for concurrent use.
+	// waits, because those of the runner are not safe for concurrent use.
 	turn := func(client int) {
 		k := p.Start(client, p.locks[0], o)
 		returned := p.Until(timeout, func() bool { return k.Status().State != executor.Waiting })

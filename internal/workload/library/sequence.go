@@ -21,12 +21,12 @@ import (
 // every lease and lets each remaining waiter have its turn, so the lock must become free. Finally it
 // tests that the victim and the contender can each take and keep the lock again, but leaves out a
 // client that has no acquire in s.
-func (p *player) playSequence(s script.Sequence) {
+func (p *probeRunner) playSequence(s script.Sequence) {
 	p.makeCalls(s, p.probe.FindStep())
-	p.releaseOrRepeat(where(p.ofRoles, p.stale)...)
+	p.releaseOrRepeat(filter(p.ofRoles, p.stale)...)
 	p.step(script.StepEnding, p.drain)
 	// If the fault has still not fired, then the request at which it is aimed never came. Remove the
-	// fault and halt the player, so that the fault cannot hit a later call instead.
+	// fault and halt the runner, so that the fault cannot hit a later call instead.
 	p.disarm()
 	p.step(script.StepReuse, func() {
 		p.fill()
@@ -47,10 +47,10 @@ func (p *player) playSequence(s script.Sequence) {
 // makeCalls normally waits until a waiter is granted the lock; see awaitNext. After each call, the
 // observer challenges the leases that are not stale.
 //
-// The parameter "last" is either zero, or the step at which the probe's faults are aimed. If it is
+// faultStep is either zero, or the step at which the probe's faults are aimed. If it is
 // not zero, makeCalls arms the faults before the final call of s, and records that call as this
 // step.
-func (p *player) makeCalls(s script.Sequence, last script.Step) {
+func (p *probeRunner) makeCalls(s script.Sequence, faultStep script.Step) {
 	// mayExpire is true once the probe itself may have made a lease expire. A fault can do that, and
 	// so can script.VerbPass, which lets more time pass than a lease lasts.
 	mayExpire := p.probe.HasFault()
@@ -66,12 +66,12 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 			continue
 		case i > 0 && s[i-1].Verb() == script.VerbBusy:
 			p.whileBusy(func() { p.makeCall(c) })
-		case i == len(s)-1 && last.Name != "":
-			p.faultStep(last.Name, call)
+		case i == len(s)-1 && faultStep.Name != "":
+			p.faultStep(faultStep.Name, call)
 		default:
 			call()
 		}
-		if !last.StaysArmed {
+		if !faultStep.StaysArmed {
 			p.disarm()
 		}
 		p.challengeAll()
@@ -91,7 +91,7 @@ func (p *player) makeCalls(s script.Sequence, last script.Step) {
 
 // makeCall makes one call of a sequence. Each case must be harmless if the lock is in another state
 // than the sequence expects, because a fault or a bug may have changed the state.
-func (p *player) makeCall(c script.Call) {
+func (p *probeRunner) makeCall(c script.Call) {
 	switch a := p.holders[c.Holder]; c.Base() {
 	case script.VerbAcquire:
 		p.awaitGrant(p.startAs(c.Holder, subject.Options{Shared: c.Shared()}))
@@ -151,7 +151,7 @@ func (p *player) makeCall(c script.Call) {
 
 // drain ends a sequence. It releases the leases one by one, the newest first, and lets each waiter
 // have its turn. Finally the lock must be free, even for a caller that only tries it.
-func (p *player) drain() {
+func (p *probeRunner) drain() {
 	p.awaitNext()
 	// Keep the leases for longer than they would last without renewal. That shows whether the calls
 	// of the sequence have broken the renewals.
@@ -162,7 +162,7 @@ func (p *player) drain() {
 		p.awaitNext()
 		p.letWaitersErr()
 		var newest *executor.Acquisition
-		if held := where(p.ofRoles, holding); len(held) > 0 {
+		if held := filter(p.ofRoles, holding); len(held) > 0 {
 			newest = slices.MaxFunc(held, func(a, b *executor.Acquisition) int {
 				return cmp.Compare(a.Times().Granted, b.Times().Granted)
 			})
@@ -182,19 +182,19 @@ func (p *player) drain() {
 
 // awaitNext waits until a waiter is granted the first lock, if there are waiters and no holder. It
 // does not wait once the fault has fired, because the lock may then stay taken for a while.
-func (p *player) awaitNext() {
+func (p *probeRunner) awaitNext() {
 	if !p.first.fired() && !some(p.current, p.ofRoles) && some(waiting, p.ofRoles) {
-		p.awaitGrant(where(p.ofRoles, waiting)...)
+		p.awaitGrant(filter(p.ofRoles, waiting)...)
 	}
 }
 
 // letWaitersErr gives a faulty library a moment in which to grant a waiter the lock that another
 // client still holds. It returns as soon as no client is waiting.
-func (p *player) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
+func (p *probeRunner) letWaitersErr() { p.wait(p.brief(), none(waiting, p.ofRoles...)) }
 
 // releaseOrRepeat cancels each of the given acquires that is waiting, and releases each that has a
 // lease.
-func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
+func (p *probeRunner) releaseOrRepeat(set ...*executor.Acquisition) {
 	// If an earlier release has failed, repeat it.
 	if slices.ContainsFunc(set, func(a *executor.Acquisition) bool { return status(a).Unreleased }) {
 		p.begin(history.OpRepeat, set...)
@@ -213,13 +213,13 @@ func (p *player) releaseOrRepeat(set ...*executor.Acquisition) {
 
 // pass plays script.VerbPass, which lets so much time pass that a lease expires unless it is
 // renewed.
-func (p *player) pass() {
+func (p *probeRunner) pass() {
 	p.sleep(instant)
 	// If leases are fixed, wait until the current one has expired and another client has taken the
 	// lock over. That client is a waiter or, if nobody waits, the observer. The time of its grant
 	// shows when the lease ended.
 	if p.fixed() {
-		waiters := where(p.ofRoles, waiting)
+		waiters := filter(p.ofRoles, waiting)
 		p.awaitTakeover(waiters...)
 		if !some(open, waiters) && !some(open, p.of[observer]) {
 			p.acquireFor(p.Expiry)

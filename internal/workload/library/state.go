@@ -1,6 +1,6 @@
 package library
 
-// This file answers the player's questions about the acquires, the faults and the victim's
+// This file answers the runner's questions about the acquires, the faults and the victim's
 // requests. The answers only steer the probe, and decide no verdict. All times are read from the
 // Driver's clock.
 
@@ -17,7 +17,7 @@ import (
 	"github.com/lockproof/lockproof/internal/workload/timing"
 )
 
-// status returns the status of an acquire, which may be nil. A halted player makes no calls, so its
+// status returns the status of an acquire, which may be nil. A halted runner makes no calls, so its
 // methods return nil when they are asked to start an acquire. For nil, status returns the status of
 // an acquire that has ended without a grant.
 func status(a *executor.Acquisition) executor.Status {
@@ -64,24 +64,24 @@ func none(is func(*executor.Acquisition) bool, set ...*executor.Acquisition) fun
 	return func() bool { return !some(is, set) }
 }
 
-// The function where returns a new slice with each element x for which keep(x) is true.
-func where[T any](all []T, keep func(T) bool) []T {
+// filter returns a new slice with each element x for which keep(x) is true.
+func filter[T any](all []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
 }
 
 // fixed reports whether the lock's leases are fixed: the library does not renew them in the
 // background, so they expire while they are held.
-func (p *player) fixed() bool { return !p.probe.Profile.Renewed }
+func (p *probeRunner) fixed() bool { return !p.probe.Profile.Renewed }
 
 // older reports whether the acquire has a fixed lease that was granted more than the given time ago.
-func (p *player) older(a *executor.Acquisition, age time.Duration) bool {
+func (p *probeRunner) older(a *executor.Acquisition, age time.Duration) bool {
 	return p.fixed() && granted(a) && p.Now()-status(a).Granted > age
 }
 
 // superseded reports whether the acquire was granted the lock under test, and another client has
 // since been granted that lock in a conflicting mode. The later grant means that the earlier lease
 // has ended, or that the lock is broken.
-func (p *player) superseded(a *executor.Acquisition) bool {
+func (p *probeRunner) superseded(a *executor.Acquisition) bool {
 	s := status(a)
 	return s.Granted > 0 && s.Lock == p.locks[0] && slices.ContainsFunc(p.ofRoles, func(b *executor.Acquisition) bool {
 		o := b.Status()
@@ -91,24 +91,24 @@ func (p *player) superseded(a *executor.Acquisition) bool {
 }
 
 // stale reports whether the acquire's lease has ended, and its holder has not released it.
-func (p *player) stale(a *executor.Acquisition) bool {
+func (p *probeRunner) stale(a *executor.Acquisition) bool {
 	return holding(a) && (p.superseded(a) || p.older(a, p.Lease))
 }
 
 // current reports whether the acquire holds the first lock, with a lease that is not stale.
-func (p *player) current(a *executor.Acquisition) bool {
+func (p *probeRunner) current(a *executor.Acquisition) bool {
 	return holding(a) && status(a).Lock == p.locks[0] && !p.stale(a)
 }
 
 // outlived reports whether the acquire's lease may have expired although no fault has hit its
 // client. That happens when the probe is too slow in making its calls, for example because the host
 // stalls.
-func (p *player) outlived(a *executor.Acquisition) bool {
+func (p *probeRunner) outlived(a *executor.Acquisition) bool {
 	return (status(a).Expired || p.older(a, p.Lease)) && !p.hit(status(a).Client)
 }
 
 // unaware reports whether the acquire's holder still believes that its lease is valid.
-func (p *player) unaware(a *executor.Acquisition) bool {
+func (p *probeRunner) unaware(a *executor.Acquisition) bool {
 	s := status(a)
 	// A holder knows that its lease has ended if the lock has signaled the loss. If the lock has no
 	// loss signal, the holder must watch the deadline instead, and so also knows once the deadline has
@@ -120,7 +120,7 @@ func (p *player) unaware(a *executor.Acquisition) bool {
 
 // mustSignalLoss reports whether the victim must get a loss signal once another client has been
 // granted the lock.
-func (p *player) mustSignalLoss() bool {
+func (p *probeRunner) mustSignalLoss() bool {
 	// The lock is a mutex if the probe has only the victim, the contender and the observer. The probe
 	// of a semaphore has extra clients, which hold all permits but one.
 	mutex := p.scenario.Clients == len(p.of)
@@ -131,12 +131,12 @@ func (p *player) mustSignalLoss() bool {
 }
 
 // starved reports whether the host has stalled during this probe for long enough to cost a lease.
-func (p *player) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
+func (p *probeRunner) starved() bool { return p.Stalled(p.began) > limits.LongStall(p.Lease) }
 
 // hit reports whether the probe's first fault has hit the client. A fault of the store hits all
 // clients, and any other fault only the victim. The victim also counts as hit once it has crashed,
 // even by a call of the script.
-func (p *player) hit(client int) bool {
+func (p *probeRunner) hit(client int) bool {
 	if client == victim {
 		return p.crashed || p.first.fired()
 	}
@@ -146,10 +146,10 @@ func (p *player) hit(client int) bool {
 // scope returns whom the faults so far have hit: a client of the given acquires (ThisClient), only
 // another client (OtherClient), or nobody (NoFault).
 //
-// The scope decides how long a correct lock may need for a call, and so how long the player waits.
+// The scope decides how long a correct lock may need for a call, and so how long the runner waits.
 // After a fault of another client, a call may have to wait until that client's lease expires. After
 // a fault of its own, a client may also have to reconnect.
-func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
+func (p *probeRunner) scope(set []*executor.Acquisition) limits.FaultScope {
 	// script.VerbBusy delays a request of the victim and sets p.wasBusy. That delay counts as a fault
 	// too.
 	concerned := func(client int) bool { return p.hit(client) || client == victim && p.wasBusy }
@@ -164,7 +164,7 @@ func (p *player) scope(set []*executor.Acquisition) limits.FaultScope {
 
 // victimTimeout returns a time slightly longer than the victim may need to acquire a free lock, or
 // to learn that it has lost its lease.
-func (p *player) victimTimeout() time.Duration {
+func (p *probeRunner) victimTimeout() time.Duration {
 	return timing.Beyond(p.LivenessTimeout(p.scope(p.of[victim])))
 }
 
@@ -176,7 +176,7 @@ func (p *player) victimTimeout() time.Duration {
 //
 // The result is 0 or less if there is no such risk, for example if the fault was a crash or a wrong
 // clock.
-func (p *player) sessionAtRisk() time.Duration {
+func (p *probeRunner) sessionAtRisk() time.Duration {
 	survived := p.probe.Profile.Session && p.first.fired() && !p.crashed
 	if !survived || p.fault.Impact() == fault.Skews {
 		return 0
@@ -186,14 +186,14 @@ func (p *player) sessionAtRisk() time.Duration {
 
 // requests returns the requests that a client has sent since a time, without those that only set up
 // or maintain a connection.
-func (p *player) requests(client int, since time.Duration) []wire.Request {
+func (p *probeRunner) requests(client int, since time.Duration) []wire.Request {
 	return slices.DeleteFunc(p.Log(since), func(q wire.Request) bool { return q.Client != client || q.Background })
 }
 
 // polled reports whether a client has sent the same request twice since the given time. A waiter
 // that repeats a request has been refused once, and is polling. Requests in an unknown protocol do
 // not count, because their texts cannot be compared.
-func (p *player) polled(client int, since time.Duration) bool {
+func (p *probeRunner) polled(client int, since time.Duration) bool {
 	seen := map[string]bool{}
 	return slices.ContainsFunc(p.requests(client, since), func(q wire.Request) bool {
 		again := seen[q.Text]
@@ -204,7 +204,7 @@ func (p *player) polled(client int, since time.Duration) bool {
 
 // gap returns the longest expected time between two requests of a client that is renewing or
 // polling.
-func (p *player) gap() time.Duration {
+func (p *probeRunner) gap() time.Duration {
 	m := p.probe.Profile
 	if m.RenewEvery > 0 {
 		return timing.RenewalGap(m.RenewEvery.D(), p.Period)
@@ -214,26 +214,26 @@ func (p *player) gap() time.Duration {
 
 // silent reports whether the victim has stopped renewing and polling the first lock: no request of
 // the victim has named that lock for the time that p.gap returns.
-func (p *player) silent() bool {
+func (p *probeRunner) silent() bool {
 	recent := p.requests(victim, p.Now()-p.gap()+1)
 	return !slices.ContainsFunc(recent, func(q wire.Request) bool { return strings.Contains(q.Text, p.locks[0]) })
 }
 
 // settled reports whether the victim has finished reacting to the fault.
-func (p *player) settled() bool {
+func (p *probeRunner) settled() bool {
 	// p.cold is set if the victim has crashed and its new process has made no call yet. That process
 	// has nothing to react to.
 	return p.cold || p.callsSettled() && !slices.ContainsFunc(p.requests(victim, p.began), heldBack)
 }
 
 // callsSettled reports whether each call of the victim has returned, or has gone back to polling.
-func (p *player) callsSettled() bool {
-	// The variable "since" is the time of the event to which the victim is reacting: the end of the
-	// fault if it has ended, and otherwise its start.
-	since := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
+func (p *probeRunner) callsSettled() bool {
+	// eventAt is the time of the event to which the victim is reacting: the end of the fault if it has
+	// ended, and otherwise its start.
+	eventAt := max(time.Duration(p.fault.firedAt.Load()), p.fault.healedAt)
 	// An acquire that has repeated a request since that event is polling as usual, and may go on doing
 	// so for as long as the lock is held.
-	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, since)) }
+	pending := func(a *executor.Acquisition) bool { return busy(a) && (!waiting(a) || !p.polled(victim, eventAt)) }
 	return !some(pending, p.of[victim])
 }
 
@@ -243,7 +243,7 @@ func heldBack(q wire.Request) bool { return q.Fault != "" && q.Reply == "" && q.
 // recoveredAt returns when the victim got over the first fault, or false if it has not yet. That is
 // when its acquire was granted or, if the fault has hit a renewal, when a later request was answered.
 // If the fault has hit neither, it is when the fault ended, or began if it still lasts.
-func (p *player) recoveredAt() (time.Duration, bool) {
+func (p *probeRunner) recoveredAt() (time.Duration, bool) {
 	fired := time.Duration(p.first.firedAt.Load())
 	if at := status(p.holders[script.A]).Granted; at > fired {
 		return at, true
@@ -263,7 +263,7 @@ func (p *player) recoveredAt() (time.Duration, bool) {
 // less if it rests now. The victim rests if it has got over the first fault, has no call in
 // progress, and has sent and received nothing for timing.QuietAfterFault. It is then between two
 // renewals.
-func (p *player) untilRest() time.Duration {
+func (p *probeRunner) untilRest() time.Duration {
 	var last wire.Request
 	if sent := p.requests(victim, p.began); len(sent) > 0 {
 		last = sent[len(sent)-1]

@@ -1,7 +1,7 @@
 package library
 
-// This file has the player's waits. Unlike the waits of the Driver, they return as soon as the
-// player halts, which happens when a fault fires or the probe is aborted. While they wait, they ask
+// This file has the runner's waits. Unlike the waits of the Driver, they return as soon as the
+// runner halts, which happens when a fault fires or the probe is aborted. While they wait, they ask
 // the holders about their leases, so that the history shows what each holder believed.
 //
 // Every wait has a time limit. The methods differ in how they treat a stall of the host:
@@ -21,30 +21,30 @@ import (
 )
 
 // sleep waits for the duration d. Stalls of the host count toward that duration.
-func (p *player) sleep(d time.Duration) { p.wait(d, func() bool { return false }) }
+func (p *probeRunner) sleep(d time.Duration) { p.wait(d, func() bool { return false }) }
 
 // wait waits until done returns true, for at most limit. Stalls of the host count toward the limit.
-func (p *player) wait(limit time.Duration, done func() bool) { p.watch(p.countdown(limit), done) }
+func (p *probeRunner) wait(limit time.Duration, done func() bool) { p.watch(p.countdown(limit), done) }
 
 // await is like wait, but the time in which the host stalls does not count toward the limit.
-func (p *player) await(limit time.Duration, done func() bool) { p.watch(p.Timer(limit), done) }
+func (p *probeRunner) await(limit time.Duration, done func() bool) { p.watch(p.Timer(limit), done) }
 
 // countdown starts a timer with the given limit, and returns a function that tells how much time is
 // left. Unlike the Driver's Timer, this timer keeps running while the host stalls.
-func (p *player) countdown(limit time.Duration) (left func() time.Duration) {
+func (p *probeRunner) countdown(limit time.Duration) (left func() time.Duration) {
 	deadline := p.Now() + limit
 	return func() time.Duration { return deadline - p.Now() }
 }
 
-// watch waits until done returns true, the time runs out, or the player halts. The function left
+// watch waits until done returns true, the time runs out, or the runner halts. The function left
 // tells how much time remains.
-func (p *player) watch(left func() time.Duration, done func() bool) {
+func (p *probeRunner) watch(left func() time.Duration, done func() bool) {
 	if p.halted() {
 		return
 	}
-	// A fault may fire as soon as it is armed, before the player has begun the call that the fault is
-	// meant to hit. If the player halted then, it would skip that call. So a fault does not halt the
-	// player while p.stage is "arming". The player waits only after it has begun the call, so from
+	// A fault may fire as soon as it is armed, before the runner has begun the call that the fault is
+	// meant to hit. If the runner halted then, it would skip that call. So a fault does not halt the
+	// runner while p.stage is "arming". The runner waits only after it has begun the call, so from
 	// here on a fault may halt it again.
 	if p.stage == arming {
 		p.stage = inScript
@@ -59,9 +59,9 @@ func (p *player) watch(left func() time.Duration, done func() bool) {
 	}
 }
 
-// repeat runs body again and again, until done returns true, the time runs out, or the player
+// repeat runs body again and again, until done returns true, the time runs out, or the runner
 // halts. The function left tells how much time remains.
-func (p *player) repeat(left func() time.Duration, done func() bool, body func()) {
+func (p *probeRunner) repeat(left func() time.Duration, done func() bool, body func()) {
 	for !p.halted() && !done() && left() > 0 {
 		began := p.Now()
 		body()
@@ -79,7 +79,7 @@ func (p *player) repeat(left func() time.Duration, done func() bool, body func()
 // A library may answer such a query by sending a request to the store. In the log of requests, that
 // request could be mistaken for a renewal. So a holder is asked only if its answer matters. A holder
 // with a call in progress is never asked.
-func (p *player) queryLeases() {
+func (p *probeRunner) queryLeases() {
 	// Count the grants, and find the time of the last.
 	grants := 0
 	last := time.Duration(0)
@@ -92,10 +92,10 @@ func (p *player) queryLeases() {
 	due := p.Now() >= p.nextQuery
 	if due {
 		p.nextQuery = p.Now() + timing.QueryEvery(p.Lease)
-	} else if grants == p.grants {
+	} else if grants == p.grantsSeen {
 		return
 	}
-	p.grants = grants
+	p.grantsSeen = grants
 	for _, a := range p.all {
 		s := a.Status()
 		if s.State != executor.Holding || s.Busy {

@@ -1,9 +1,8 @@
 package library
 
 // This file connects the package to package explore, by implementing the interfaces
-// workload.Workload and workload.Player. The latter is implemented by the type labs, and not by the
-// type player, which plays only a single probe. Each probe runs in an executor.Lab, which owns a
-// server and the clients' processes.
+// workload.Workload and workload.Player. The latter is implemented by the type labs. Each probe runs
+// in an executor.Lab, which owns a server and the clients' processes.
 
 import (
 	"context"

@@ -17,16 +17,16 @@ import (
 // The indexes of the clients that have a role. The package comment describes the roles.
 const victim, contender, observer = script.Victim, script.Contender, script.Observer
 
-// A player plays one probe. It is not safe for concurrent use.
+// A probeRunner plays one probe. It is not safe for concurrent use.
 //
 // A fault may fire at any time, and the rest of the script must then be left out. A script does not
-// test for that after each call. Instead the player halts: its calls and waits do nothing, and
+// test for that after each call. Instead the runner halts: its calls and waits do nothing, and
 // starting an acquire returns nil, which counts as a failed acquire. The script thus runs to its
-// end at once, and the player then resumes with the reaction to the fault.
-type player struct {
+// end at once, and the runner then resumes with the reaction to the fault.
+type probeRunner struct {
 	// The Driver makes the calls, injects the faults, and records the history.
 	*executor.Driver
-	// Timing has the time limits that the checker will apply to this lock. The player derives its
+	// Timing has the time limits that the checker will apply to this lock. The runner derives its
 	// waits from them. For example, p.Lease is the length of a lease, and p.Expiry is how long a
 	// waiter may need to take over from a holder that does not renew.
 	limits.Timing
@@ -47,7 +47,7 @@ type player struct {
 	// missing fault is empty.
 	first, second injection
 	stage         stage
-	// inFaultStep is set during the step at which faults are aimed. The player normally asks a holder
+	// inFaultStep is set during the step at which faults are aimed. The runner normally asks a holder
 	// whether its lease is valid before it releases the lease. It does not ask in this step, because
 	// the question may send a request, and a fault meant for the release would hit that request. The
 	// field is set in a run without a fault too, because that run must send the same requests.
@@ -77,18 +77,18 @@ type acquires struct {
 	// all has every acquire.
 	all []*executor.Acquisition
 	// ofRoles has the acquires of the victim, the contender and the observer. It differs from the
-	// field "all" only for a semaphore, where extra clients hold all permits but one; see fill.
+	// all field only for a semaphore, where extra clients hold all permits but one; see fill.
 	ofRoles []*executor.Acquisition
 	// of[role] has the acquires of that role.
 	of [script.Roles][]*executor.Acquisition
-	// The array "holders" has the latest acquire of each thread that a sequence can name, such as
-	// script.A. An element is nil until its thread begins an acquire.
+	// holders has the latest acquire of each thread that a sequence can name, such as script.A. An
+	// element is nil until its thread begins an acquire.
 	holders [script.Holders]*executor.Acquisition
 	// other is the victim's latest acquire of the second lock, or nil.
 	other *executor.Acquisition
-	// The field grants is the number of grants that queryLeases saw when it last ran. That method
-	// asks holders whether their leases are still valid, and does so after each new grant.
-	grants int
+	// grantsSeen is the number of grants that queryLeases saw when it last ran. That method asks
+	// holders whether their leases are still valid, and does so after each new grant.
+	grantsSeen int
 	// nextQuery is the Driver's time at which queryLeases next asks, even if there is no new grant.
 	nextQuery time.Duration
 }
@@ -120,12 +120,12 @@ func (f *injection) missed() bool { return f.Effect != "" && !f.fired() }
 type stage int
 
 const (
-	// inScript means that the script is being played. The player halts when the first fault fires.
+	// inScript means that the script is being played. The runner halts when the first fault fires.
 	inScript stage = iota
-	// The stage "arming" begins with the step at which faults are aimed, and ends when the player
-	// next waits. A fault does not halt the player in this stage. That matters for a fault that fires
-	// as soon as it is armed, such as a partition. The player would otherwise skip the very call that
-	// the fault is meant to hit.
+	// arming begins with the step at which faults are aimed, and ends when the runner next waits. A
+	// fault does not halt the runner in this stage. That matters for a fault that fires as soon as it
+	// is armed, such as a partition. The runner would otherwise skip the very call that the fault is
+	// meant to hit.
 	arming
 	// notReached means that the step at which the fault was aimed has ended, and the fault has not
 	// fired.
@@ -136,28 +136,28 @@ const (
 	aborted
 )
 
-// halted reports whether the player's calls and waits currently do nothing; see player.
-func (p *player) halted() bool {
+// halted reports whether the runner's calls and waits currently do nothing; see probeRunner.
+func (p *probeRunner) halted() bool {
 	switch {
 	case p.stage == aborted, p.stage == notReached, p.Err() != nil:
 		return true
 	case p.stage == inScript && p.first.fired():
 		return true
 	}
-	// The second fault halts the player too, until the reaction to that fault begins. The player thus
+	// The second fault halts the runner too, until the reaction to that fault begins. The runner thus
 	// skips what is left of the first fault's reaction or recovery.
 	return p.fault == &p.first && p.second.fired()
 }
 
 // skip records in the history that the probe could not test what it was meant to, so that the probe
 // does not count as passed. The probe goes on.
-func (p *player) skip(reason string) {
+func (p *probeRunner) skip(reason string) {
 	p.Note(history.Event{Op: history.OpSkip, Phase: history.Info, Detail: reason})
 }
 
 // abort is like skip, but also ends the probe. Calls that have not returned stay open in the
-// history, where the checker judges them. abort does nothing while the player is halted.
-func (p *player) abort(reason string) {
+// history, where the checker judges them. abort does nothing while the runner is halted.
+func (p *probeRunner) abort(reason string) {
 	if !p.halted() {
 		p.skip(reason)
 		p.stage = aborted
@@ -166,7 +166,7 @@ func (p *player) abort(reason string) {
 }
 
 // fail ends the probe, and makes Play return err. It does nothing if err is nil.
-func (p *player) fail(err error) {
+func (p *probeRunner) fail(err error) {
 	if err != nil {
 		p.err = errors.Join(p.err, err)
 		p.stage = aborted
@@ -176,7 +176,7 @@ func (p *player) fail(err error) {
 
 // step runs body, and records its time and its requests as a step with the given name. The planner
 // measures the lock from the recorded steps, and aims faults at their requests.
-func (p *player) step(name string, body func()) {
+func (p *probeRunner) step(name string, body func()) {
 	if p.halted() {
 		return
 	}
@@ -187,14 +187,14 @@ func (p *player) step(name string, body func()) {
 	p.steps[i].End = len(p.Log(p.began))
 }
 
-// The constant "instant" is a very short wait, which only gives two events different times. For
-// example, c1 is wrongly granted the lock that c0 holds. If c0 released at that very time, as it
-// could in the simulator, the history would show no overlap. So c0 first waits for an instant.
+// instant is a very short wait, which only gives two events different times. For example, c1 is
+// wrongly granted the lock that c0 holds. If c0 released at that very time, as it could in the
+// simulator, the history would show no overlap. So c0 first waits for an instant.
 const instant = time.Millisecond
 
 // brief returns how long to wait for something that may never come, such as the next request of a
 // waiter that does not poll. It is a small part of p.Lease, so that a lease outlasts the wait.
-func (p *player) brief() time.Duration { return timing.BriefWait(p.Lease) }
+func (p *probeRunner) brief() time.Duration { return timing.BriefWait(p.Lease) }
 
 // overstay returns a time that clearly outlasts a lease that is not renewed.
-func (p *player) overstay() time.Duration { return timing.Overstay(p.Period) }
+func (p *probeRunner) overstay() time.Duration { return timing.Overstay(p.Period) }
