@@ -113,34 +113,34 @@ func (c AcquireConfig) Validate() error {
 		}
 	}
 	return cmp.Or(
-		known("case", c.Cases, Cases()),
-		distinct("case", c.Cases),
-		distinct("clients", c.Clients),
-		distinct("rate", c.Rates),
+		checkKnown("case", c.Cases, Cases()),
+		checkDistinct("case", c.Cases),
+		checkDistinct("clients", c.Clients),
+		checkDistinct("rate", c.Rates),
 		validateEffort(c.Samples, c.Duration),
 		conditions(c.Faults).validate(),
 		c.Target.Validate(),
 	)
 }
 
-// "known" returns an error if a value in "given" is not in "all". The argument "what" names the
+// checkKnown returns an error if a value in the first list is not in the second. The noun names the
 // values in the error message, as in "unknown case".
-func known[T ~string](what string, given, all []T) error {
+func checkKnown[T ~string](noun string, given, all []T) error {
 	for _, x := range given {
 		if !slices.Contains(all, x) {
 			return fmt.Errorf("unknown %s %q; available: %s",
-				what, x, strings.ReplaceAll(strings.Trim(fmt.Sprint(all), "[]"), " ", ", "))
+				noun, x, strings.ReplaceAll(strings.Trim(fmt.Sprint(all), "[]"), " ", ", "))
 		}
 	}
 	return nil
 }
 
-// "distinct" returns an error if the list has a value twice. The argument "what" names the values
-// in the error message, as in "rate 5 is given twice".
-func distinct[T comparable](what string, list []T) error {
+// checkDistinct returns an error if the list has a value twice. The noun names the
+// values in the error message, as in "rate 5 is given twice".
+func checkDistinct[T comparable](noun string, list []T) error {
 	for i, x := range list {
 		if slices.Contains(list[:i], x) {
-			return fmt.Errorf("%s %v is given twice", what, x)
+			return fmt.Errorf("%s %v is given twice", noun, x)
 		}
 	}
 	return nil
@@ -221,7 +221,7 @@ func Acquire(ctx context.Context, c AcquireConfig) (*result.Result, error) {
 	}
 	c = c.withDefaults()
 	b := newBenchmark(result.Acquire, c.Target)
-	err := b.acquire(ctx, c, func(r row, measure func(*tally) error) error {
+	err := b.forEachRow(ctx, c, func(r row, measure func(*tally) error) error {
 		var t tally
 		err := measure(&t)
 		b.addCell(&t, r.distribution(), err != nil, slices.Concat(c.labels(r), leaseLabels(c.Target))...)
@@ -240,7 +240,7 @@ func acquireAnswer(cells []result.Cell) string {
 		return map[Case]string{
 			Uncontended: "Uncontended acquire", Reacquire: "Reacquire", FirstUse: "Acquire of a new lock",
 			HandOff: "Hand-off", Burst: "Acquire in a burst",
-		}[c] + ": " + curve(cells, result.CaseLabel, string(c)) + "."
+		}[c] + ": " + summarizeSeries(cells, result.CaseLabel, string(c)) + "."
 	}
 	count := func(c Case) int {
 		return len(slices.DeleteFunc(slices.Clone(cells), func(cell result.Cell) bool {
@@ -255,11 +255,11 @@ func acquireAnswer(cells []result.Cell) string {
 	return sentence(first)
 }
 
-// The method "acquire" starts the clients, and calls the callback each() for every row of c. It
-// passes the row and a function measure(), which takes the row's samples and adds them to a tally.
-// The callback must call measure() with a tally of its choice. That choice lets Peers collect the
+// forEachRow starts the clients, and calls the callback each() for every row of c. It passes the
+// row and a function measure(), which takes the row's samples and adds them to a tally. The
+// callback must call measure() with a tally of its choice. That choice lets Peers collect the
 // samples of several runs in one tally.
-func (b *benchmark) acquire(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
+func (b *benchmark) forEachRow(ctx context.Context, c AcquireConfig, each func(r row, measure func(*tally) error) error) error {
 	n := 2 // the number of clients; the uncontended cases need two
 	rows := c.rows()
 	for _, r := range rows {
@@ -357,7 +357,7 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 		return err
 	}
 	defer heal()
-	defer a.timing(t)()
+	defer a.startStopwatch(t)()
 	w := a.newWindow(t.count()+a.samples, a.duration, r.faults)
 	var sp span
 	switch r.Case {
@@ -366,7 +366,7 @@ func (a *acquirer) measure(r row, t *tally) (err error) {
 	case Burst:
 		sp = a.bursts(r.clients, w, t)
 	default:
-		sp, err = a.paced(r, turns[countedTurns:], w, t)
+		sp, err = a.measurePaced(r, turns[countedTurns:], w, t)
 	}
 	if t.cost != nil {
 		a.countPerGrant(sp, t.cost)
@@ -437,13 +437,13 @@ const (
 	maxInFlight = 16
 )
 
-// The method "paced" measures an uncontended case. Each acquire has a lock of its own, and starts
-// on a fixed schedule even if earlier acquires have not returned.
+// measurePaced measures an uncontended case. Each acquire has a lock of its own, and starts on a
+// fixed schedule even if earlier acquires have not returned.
 //
 // The schedule makes an outage affect its fair share of the samples. If each acquire waited for the
 // previous one, even a long outage would delay only one acquire. One slow sample among many would
 // not show in the median or the 99th percentile.
-func (a *acquirer) paced(r row, turns []turn, w window, t *tally) (span, error) {
+func (a *acquirer) measurePaced(r row, turns []turn, w window, t *tally) (span, error) {
 	// Choose the time between the starts of two acquires. Without faults, each lock should be
 	// released well before the next acquire starts. If faults slow the acquires down, up to about
 	// maxInFlight of them may overlap.
@@ -496,7 +496,7 @@ func (a *acquirer) paced(r row, turns []turn, w window, t *tally) (span, error) 
 		}
 		t.metrics = append(t.metrics, result.MedianMetric(result.BaselineRatioName, "x", acquires))
 	}
-	t.check(a.session, locks...)
+	t.checkExclusion(a.session, locks...)
 	return sp, nil
 }
 

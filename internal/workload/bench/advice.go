@@ -27,7 +27,7 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		return "That happened without any fault, so no setting is safe.", nil
 	case best == nil:
 		return t.reject("No setting works: every holder lost its lock before it was made to fail."), nil
-	case t.Needs.Survive > 0 && best.renews && best.survives < 0:
+	case t.Needs.Survive > 0 && best.renews && best.survivableOutage < 0:
 		t.Incomplete = true
 		return "Outages cannot be injected here, so no setting is known to survive them. With " + best.describe(""), nil
 	case !best.meets(t.Needs):
@@ -68,16 +68,15 @@ func (t *tuner) advise(ctx context.Context) (string, error) {
 		t.marked = best
 		t.remark = result.Advised
 	}
-	if t.Needs.Survive == 0 && best.survives > 0 {
+	if t.Needs.Survive == 0 && best.survivableOutage > 0 {
 		// Two trials say little about a lock that retries after random delays; see finalOutages.
 		return verb + best.describe("") + " A final trial has confirmed only the failover; pass --survive to confirm an outage.", nil
 	}
 	return verb + best.describe(", confirmed by a final trial"), nil
 }
 
-// The method "reject" is called when no setting can be advised, with an answer that says why. It
-// marks the result as failed or, if the host was overloaded, as incomplete. It returns the answer
-// to show.
+// reject is called when no setting can be advised, with an answer that says why. It marks the
+// result as failed or, if the host was overloaded, as incomplete. It returns the answer to show.
 func (t *tuner) reject(answer string) string {
 	if t.lastRound.overloaded() ||
 		slices.ContainsFunc(t.measured, func(s *setting) bool { return s.undisturbed.overloaded() }) {
@@ -122,9 +121,9 @@ func (s *setting) describe(evidence string) string {
 	either := func(f func(*search) bool) string {
 		return strings.Replace(list(s.outagesWhere(f)), " and ", " or ", 1)
 	}
-	if s.survives > 0 {
-		tried := either(func(x *search) bool { return x.passed() >= 0 })
-		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survives))
+	if s.survivableOutage > 0 {
+		tried := either(func(x *search) bool { return x.greatestHarmless() >= 0 })
+		text += fmt.Sprintf(" and survives an outage (%s) of %s", tried, duration(s.survivableOutage))
 	}
 	text += fmt.Sprintf(", with a margin of %d%%%s.", marginPercent, evidence)
 
@@ -132,12 +131,14 @@ func (s *setting) describe(evidence string) string {
 	if !s.renews {
 		text += " The lock is not renewed, so work must end within the ttl."
 	}
-	if s.survives == 0 {
-		fatal := either(func(x *search) bool { return x.passed() >= 0 && withoutMargin(x.passed()-s.reserve()) <= 0 })
+	if s.survivableOutage == 0 {
+		fatal := either(func(x *search) bool {
+			return x.greatestHarmless() >= 0 && withoutMargin(x.greatestHarmless()-s.maxReserve()) <= 0
+		})
 		text += " Even the shortest outage (" + fatal + ") can cost the lock."
 	}
 	if s.skew.failed > 0 {
-		text += " Clocks must differ by less than " + duration(cmp.Or(s.skew.passed(), s.skew.failed)) + "."
+		text += " Clocks must differ by less than " + duration(cmp.Or(s.skew.greatestHarmless(), s.skew.failed)) + "."
 	}
 	if len(s.outagesWhere(func(x *search) bool { return x.overlaps > 0 })) > 0 {
 		text += " A longer outage can lead to two holders."
@@ -186,16 +187,16 @@ func (t *tuner) addSetting(s *setting) {
 		}
 	}
 	add(result.FailsOverName, "ns", float64(s.failover), result.LowerIsBetter, 0)
-	add(result.SurvivesName, "ns", float64(s.survives), result.HigherIsBetter, 0)
+	add(result.SurvivesName, "ns", float64(s.survivableOutage), result.HigherIsBetter, 0)
 	add(result.SlowestName, "ns", float64(s.slowest()), result.LowerIsBetter, s.failovers.overlaps)
 	for i, o := range outages {
 		x := &s.outages[i]
-		add(result.OutageName(o), "ns", float64(x.passed()), result.HigherIsBetter, x.overlaps)
+		add(result.OutageName(o), "ns", float64(x.greatestHarmless()), result.HigherIsBetter, x.overlaps)
 	}
 	if s.skew.failed > 0 {
 		add(result.SkewBreaksName, "ns", float64(s.skew.failed), result.HigherIsBetter, 0)
 	} else {
-		add(result.SkewToleratedName, "ns", float64(s.skew.passed()), result.HigherIsBetter, 0)
+		add(result.SkewToleratedName, "ns", float64(s.skew.greatestHarmless()), result.HigherIsBetter, 0)
 	}
 	if s.requests > 0 && !s.partial {
 		// Round the rate to two significant digits, because it was measured over only a few
@@ -218,10 +219,10 @@ func (t *tuner) noteLimits(s *setting) {
 	}
 	// For each kind of outage, the cell shows the longest one that the lock itself survives. A Use,
 	// such as a leader election, may survive only a shorter one, for example because it stops its
-	// work before the lease ends. s.reserve() is the difference. Tell the user about it.
-	if s == t.marked && s.reserve() > 0 {
+	// work before the lease ends. s.maxReserve() is the difference. Tell the user about it.
+	if s == t.marked && s.maxReserve() > 0 {
 		names := s.usesWhere(func(u Use) bool { return u.Reserve > 0 })
-		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.reserve()))
+		t.Notef("The table is of the lock alone; %s survive %s less.", list(names), duration(s.maxReserve()))
 	}
 	for _, err := range skipped {
 		if err != nil {

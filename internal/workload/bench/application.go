@@ -46,8 +46,8 @@ func (c FailoverConfig) validateApplication() error {
 			"only its failures and samples can be chosen")
 	}
 	return cmp.Or(
-		known("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
-		distinct("failure", c.Failures),
+		checkKnown("failure", c.Failures, []fault.Effect{fault.Crash, fault.Partition, fault.Pause, fault.Terminate}),
+		checkDistinct("failure", c.Failures),
 		validateEffort(cmp.Or(c.Samples, 1), 1),
 		c.Subject.Application.Validate(),
 	)
@@ -161,7 +161,7 @@ func (t *tally) addVerdict(ctx context.Context, r *executor.Result) {
 		return s.Violates() && (s.Kind == verdict.LateWork || s.Kind == verdict.RanTwice)
 	}
 	t.update(func() {
-		t.timed += r.Params.End
+		t.elapsed += r.Params.End
 		t.stalled += r.Counters.Stalled
 		if slices.ContainsFunc(v.Symptoms, twice) {
 			t.overlaps++
@@ -218,5 +218,5 @@ func gapAnswer(a *subjects.Application, cells []result.Cell) string {
 	if a.Task != "" {
 		what = "Wait of an interrupted task"
 	}
-	return fmt.Sprintf("%s (%s): %s.", what, failure, curve(cells, result.FailureLabel, failure))
+	return fmt.Sprintf("%s (%s): %s.", what, failure, summarizeSeries(cells, result.FailureLabel, failure))
 }

@@ -35,9 +35,9 @@ type batch struct {
 	// awaited[i] is the waiter's acquisition of locks[i]. It is nil if the holder was never granted
 	// that lock.
 	awaited []*executor.Acquisition
-	// The field "harmed" is set if a fault may have cost the holder its locks. The method batch.end
-	// then replaces the holder with a new client. That protects the next batch: if the server has
-	// dropped the holder's session, for example, the library may never work again in that client.
+	// harmed is set if a fault may have cost the holder its locks. The method batch.end then replaces
+	// the holder with a new client. That protects the next batch: if the server has dropped the
+	// holder's session, for example, the library may never work again in that client.
 	harmed bool
 	// restart starts the holder again after a crash. It is nil unless the holder has crashed.
 	restart func() error
@@ -58,7 +58,7 @@ func (s *session) newBatch(holder, waiter, n int, limit time.Duration) (*batch, 
 	}
 	// Divide the renewal interval into n slots, and acquire lock i at a random time in slot i.
 	slot := s.RenewEvery / time.Duration(n)
-	s.each(n, func(i int) {
+	s.runConcurrently(n, func(i int) {
 		s.Sleep(time.Duration(i)*slot + s.Random(slot))
 		b.locks[i] = s.NewLock()
 		b.held[i] = s.Acquire(holder, b.locks[i])
@@ -84,20 +84,20 @@ func (b *batch) settle() { b.Sleep(b.RenewEvery + b.PollEvery) }
 // taken reports whether the waiter has been granted any of the locks.
 func (b *batch) taken() bool { return slices.ContainsFunc(b.awaited, (*executor.Acquisition).Granted) }
 
-// The method "keeps" reports whether the holder still has lock i: the waiter has not been granted
-// the lock, and the holder believes that its lease is valid. Acquisition.Valid only looks at what
-// is already known about the lease, which may be out of date. So before it reports the lock as
-// lost, batch.keeps calls Acquisition.Check, which makes the holder ask its library.
-func (b *batch) keeps(i int) bool {
+// stillHeld reports whether the holder still has lock i: the waiter has not been granted the lock,
+// and the holder believes that its lease is valid. Acquisition.Valid only looks at what is already
+// known about the lease, which may be out of date. So before it reports the lock as lost,
+// batch.stillHeld calls Acquisition.Check, which makes the holder ask its library.
+func (b *batch) stillHeld(i int) bool {
 	return !b.awaited[i].Granted() && (b.held[i].Valid() || b.held[i].Check(b.limit))
 }
 
-// keepsAll reports whether the holder still has all its locks. Unlike batch.keeps, it makes the
+// keepsAll reports whether the holder still has all its locks. Unlike batch.stillHeld, it makes the
 // holder ask the library about every lease, even one that looks valid. The library may send
 // requests in order to answer, and so discover a loss.
 func (b *batch) keepsAll() bool {
 	var lost atomic.Bool
-	b.each(len(b.locks), func(i int) {
+	b.runConcurrently(len(b.locks), func(i int) {
 		if !b.held[i].Check(b.limit) {
 			lost.Store(true)
 		}
@@ -105,13 +105,12 @@ func (b *batch) keepsAll() bool {
 	return !lost.Load() && !b.taken()
 }
 
-// The method "end" cleans up after the batch. It cancels or releases the waiter's acquisitions. If
-// the holder has crashed or b.harmed is set, it replaces the holder with a new client. Otherwise it
-// releases the holder's locks. It then checks the history of the locks for mutual exclusion, and
-// records the outcome in t. It returns the number of overlaps, which are times when both clients
-// held a lock.
+// end cleans up after the batch. It cancels or releases the waiter's acquisitions. If the holder
+// has crashed or b.harmed is set, it replaces the holder with a new client. Otherwise it releases
+// the holder's locks. It then checks the history of the locks for mutual exclusion, and records the
+// outcome in t. It returns the number of overlaps, which are times when both clients held a lock.
 func (b *batch) end(t *tally) (overlaps int, err error) {
-	b.each(len(b.locks), func(i int) {
+	b.runConcurrently(len(b.locks), func(i int) {
 		if b.awaited[i] == nil {
 			return
 		}
@@ -128,9 +127,9 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 	case b.harmed && b.Err() == nil:
 		err = b.Restart(b.limit, b.holder)
 	default:
-		b.each(len(b.locks), func(i int) { _ = b.held[i].Release(b.limit) })
+		b.runConcurrently(len(b.locks), func(i int) { _ = b.held[i].Release(b.limit) })
 	}
-	return t.check(b.session, b.locks...), err
+	return t.checkExclusion(b.session, b.locks...), err
 }
 
 // onRequest helps to begin an outage at a chosen request. Its keys are the faults that cause an
@@ -140,22 +139,22 @@ func (b *batch) end(t *tally) (overlaps int, err error) {
 // chosen one.
 var onRequest = map[fault.Effect]fault.Effect{fault.Hold: fault.DelayRequest, fault.Disconnect: fault.ResetRequest}
 
-// beginAtRequest starts an outage of the holder at one of the holder's requests. The parameter
-// "outage" is the kind of fault, and the parameter "at" picks the request. A holder that has all
+// beginAtRequest starts an outage of the holder at one of the holder's requests. The outage
+// parameter is the kind of fault, and the trigger picks the request. A holder that has all
 // its locks sends nothing but renewals. So a trigger such as "before the next request" starts the
 // outage just before a renewal. If the trigger is not supported, or does not fire within a ttl, the
 // outage begins without waiting for a request.
 //
 // beginAtRequest returns once the outage has begun. It returns a function that ends the outage, and
 // the time at which the outage began.
-func (b *batch) beginAtRequest(outage fault.Effect, at fault.Trigger) (end func() error, began time.Duration, err error) {
+func (b *batch) beginAtRequest(outage fault.Effect, trigger fault.Trigger) (end func() error, began time.Duration, err error) {
 	var fired atomic.Bool
 	var plainErr error
-	// "plain" is the outage without a trigger, which begins as soon as it is injected.
+	// plain is the outage without a trigger, which begins as soon as it is injected.
 	plain := fault.Fault{Effect: outage, Target: b.holder}
-	// The fault "targeted" waits for the chosen request. It is the outage itself if that kind of
-	// fault can wait for a request, and otherwise the substitute from onRequest.
-	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: at}
+	// targeted waits for the chosen request. It is the outage itself if that kind of fault can wait
+	// for a request, and otherwise the substitute from onRequest.
+	targeted := fault.Fault{Effect: cmp.Or(onRequest[outage], outage), Target: b.holder, Trigger: trigger}
 	if targeted.Effect != outage {
 		// A trigger's Moment says at which point of the request the fault acts, such as just before the
 		// request is sent. A substitute always acts at the same point, and it is an error to give it a
@@ -200,30 +199,30 @@ func (s *session) leaseSpan() time.Duration { return s.TTL + 2*s.PollEvery }
 // ttl. A lease can outlast its ttl because some libraries round the ttl up.
 const maxRounding = 4
 
-// The method "renews" reports whether the lock renews its leases. It leaves a holder undisturbed
-// for longer than one ttl, and sees whether a waiter gets the lock. If the two clients' holds
-// overlap, the overlap is recorded in t, unless the holder could not know that its lease had ended.
-func (s *session) renews(t *tally) (bool, error) {
+// renewsLeases reports whether the lock renews its leases. It leaves a holder undisturbed for
+// longer than one ttl, and sees whether a waiter gets the lock. If the two clients' holds overlap,
+// the overlap is recorded in t, unless the holder could not know that its lease had ended.
+func (s *session) renewsLeases(t *tally) (bool, error) {
 	b, err := s.newBatch(holder, waiter, 1, s.callLimit())
 	if err != nil {
 		_, _ = b.end(t)
 		return false, err
 	}
 	granted := b.held[0].Times().Granted
-	// The function "silent" reports whether the holder has sent no request since its grant. It
-	// ignores the first quarter of a poll interval, so that a request that still belongs to the
-	// acquire is not taken for a renewal.
-	silent := func() bool { return len(s.Requests(holder, granted+s.PollEvery/4)) == 0 }
+	// isSilent reports whether the holder has sent no request since its grant. It ignores the first
+	// quarter of a poll interval, so that a request that still belongs to the acquire is not taken for
+	// a renewal.
+	isSilent := func() bool { return len(s.Requests(holder, granted+s.PollEvery/4)) == 0 }
 	s.Until(s.leaseSpan(), b.taken)
 	// A holder that keeps the lock without sending anything may just have a lease that was rounded
 	// up, so keep waiting.
-	for s.Err() == nil && !b.taken() && silent() && s.Now()-granted < maxRounding*s.TTL {
+	for s.Err() == nil && !b.taken() && isSilent() && s.Now()-granted < maxRounding*s.TTL {
 		s.Until(s.PollEvery, b.taken)
 	}
 	// Some locks neither renew a lease nor tell the holder a deadline. Such a holder cannot know that
 	// its lease has ended, so it still says that it has the lock when the waiter is granted it. This
 	// overlap is no bug, provided that the lease lasted for nearly the whole ttl.
-	if b.taken() && silent() && !b.held[0].HasDeadline() &&
+	if b.taken() && isSilent() && !b.held[0].HasDeadline() &&
 		b.awaited[0].Times().Granted-b.held[0].Times().Asked >= s.TTL*9/10 {
 		// Record the overlap in a tally that is thrown away.
 		t = new(tally)

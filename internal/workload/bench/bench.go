@@ -77,10 +77,10 @@ func (t Target) Validate() error {
 	return nil
 }
 
-// The method "name" returns the name by which a result refers to the lock. For a program or an
+// displayName returns the name by which a result refers to the lock. For a program or an
 // application, that is Subject.Summary, the subject's own description, if there is one. Otherwise
 // it is Subject.Name.
-func (t Target) name() string {
+func (t Target) displayName() string {
 	if t.scenario(1).ImpliesProcesses() || t.Subject.Application != nil {
 		return cmp.Or(t.Subject.Summary, t.Subject.Name)
 	}
@@ -106,12 +106,12 @@ type benchmark struct {
 // newBenchmark returns a benchmark with an empty result. The caller must call finish.
 func newBenchmark(kind result.Kind, t Target) *benchmark {
 	b := &benchmark{Result: result.New(kind), lab: executor.Lab{Backends: t.Backends}}
-	b.Subject = t.name()
+	b.Subject = t.displayName()
 	return b
 }
 
-// The method "run" starts n clients of the target t, and calls the function "play" to drive them.
-// The parameter "skewed" lists the clients whose wall clocks that function may offset.
+// run starts n clients of the target t, and calls the play function to drive them. The skewed
+// parameter lists the clients whose wall clocks that function may offset.
 func (b *benchmark) run(ctx context.Context, t Target, n int, skewed []int, play func(*session) error) error {
 	t.progress("starting %s", humanize.Counted(n, "client"))
 	return cmp.Or(t.Lab, &b.lab).Run(ctx, executor.RunSpec{
@@ -177,20 +177,20 @@ type session struct {
 	target Target
 	// clients is the number of clients.
 	clients int
-	// The field "blind" is true if a holder cannot know when its lease ends, because the lease is not
-	// renewed and has no deadline. The method session.renews finds that out, and benchmark.run then
-	// adds a note to the result.
+	// blind is true if a holder cannot know when its lease ends, because the lease is not renewed and
+	// has no deadline. The method session.renewsLeases finds that out, and benchmark.run then adds a
+	// note to the result.
 	blind bool
 }
 
-// The method "timing" starts a stopwatch, and returns the function that stops it. That function
-// adds two times to t: the time that has elapsed, and the part of it in which the host stalled.
-// From these, tally.overloaded decides whether the host was too busy for the samples to be trusted.
-func (s *session) timing(t *tally) (end func()) {
+// startStopwatch starts a stopwatch, and returns the function that stops it. That function adds two
+// times to t: the time that has elapsed, and the part of it in which the host stalled. From these,
+// tally.overloaded decides whether the host was too busy for the samples to be trusted.
+func (s *session) startStopwatch(t *tally) (end func()) {
 	began := s.Now()
 	return func() {
 		t.update(func() {
-			t.timed += s.Now() - began
+			t.elapsed += s.Now() - began
 			t.stalled += s.Stalled(began)
 		})
 	}
@@ -235,8 +235,8 @@ func (s *session) cycleTime(n int) (time.Duration, error) {
 	return max(time.Microsecond, time.Duration(result.Median(took))), nil
 }
 
-// The method "each" calls f(0) to f(n-1) concurrently, and waits until all calls have returned.
-func (s *session) each(n int, f func(i int)) {
+// runConcurrently calls f(0) to f(n-1) concurrently, and waits until all calls have returned.
+func (s *session) runConcurrently(n int, f func(i int)) {
 	joins := make([]func(), n)
 	for i := range joins {
 		joins[i] = s.Go(func() { f(i) })

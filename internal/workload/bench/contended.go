@@ -31,10 +31,10 @@ func (a *acquirer) handOffs(n int, w window, t *tally) span {
 	// a.PollEvery/(n*a.idleCycle) locks fill half of a.PollEvery.
 	queues := min(max(int(a.PollEvery/(time.Duration(n)*a.idleCycle)), 1), maxQueues)
 	grants := make([][]time.Duration, queues)
-	a.each(queues, func(i int) {
+	a.runConcurrently(queues, func(i int) {
 		lock := a.NewLock()
 		grants[i] = a.passAround(n, lock, w, t)
-		t.check(a.session, lock)
+		t.checkExclusion(a.session, lock)
 	})
 	return spanBetween(slices.Concat(grants...))
 }
@@ -49,15 +49,14 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) (grants []
 	for i := range queue {
 		queue[i] = a.Acquire(i, lock)
 	}
-	defer a.each(n, func(i int) { _ = queue[i].Release(a.limit) })
+	defer a.runConcurrently(n, func(i int) { _ = queue[i].Release(a.limit) })
 
-	// The function "next" waits until a client is granted the lock, and returns that client's index,
-	// or -1 if no grant comes in time. It ignores the client whose index is in the parameter "not".
-	// That is the previous holder, or -1 if there is none.
-	next := func(not int) (i int) {
+	// nextHolder waits until a client is granted the lock, and returns that client's index, or -1 if
+	// no grant comes in time. It ignores previous, which is the index of the previous holder, or -1.
+	nextHolder := func(previous int) (i int) {
 		a.Until(a.limit, func() bool {
 			i = slices.IndexFunc(queue, func(q *executor.Acquisition) bool {
-				return q.Granted() && (not < 0 || q != queue[not])
+				return q.Granted() && (previous < 0 || q != queue[previous])
 			})
 			return i >= 0
 		})
@@ -68,7 +67,7 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) (grants []
 	}
 
 	// Wait for the first holder, and give the other clients time to begin waiting.
-	holder := next(-1)
+	holder := nextHolder(-1)
 	a.Sleep(min(a.PollEvery+time.Duration(n)*a.currentCycle, a.TTL/2))
 	for holder >= 0 && a.open(w, t) {
 		// Hold the lock for twice the time of an acquire and release, which should be enough for the
@@ -77,7 +76,7 @@ func (a *acquirer) passAround(n int, lock string, w window, t *tally) (grants []
 		a.Sleep(2*a.currentCycle + a.Random(a.PollEvery))
 		old := queue[holder]
 		released := a.Go(func() { _ = old.Release(a.limit) })
-		successor := next(holder)
+		successor := nextHolder(holder)
 		released()
 		queue[holder] = a.Acquire(holder, lock)
 		holder = successor
@@ -111,7 +110,7 @@ func (a *acquirer) bursts(n int, w window, t *tally) span {
 	_, _ = a.cycle(0, lock, a.limit)
 	endSpan := a.beginSpan(t)
 	for a.open(w, t) && t.stuck == 0 {
-		a.each(n, func(client int) {
+		a.runConcurrently(n, func(client int) {
 			q := a.Acquire(client, lock)
 			if q.Wait(a.limit) {
 				a.Sleep(burstHold)
@@ -122,6 +121,6 @@ func (a *acquirer) bursts(n int, w window, t *tally) span {
 		// Let the last requests finish, so that the next burst finds the lock idle.
 		a.Sleep(2 * a.currentCycle)
 	}
-	t.check(a.session, lock)
+	t.checkExclusion(a.session, lock)
 	return endSpan()
 }

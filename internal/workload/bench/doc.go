@@ -25,16 +25,13 @@
 //   - The answer is the sentence or two that sum up a result.
 //   - A batch is a set of locks that are tested together, so that one fault gives a sample for each
 //     lock (batch.go). One client, the holder, holds them all. Another, the waiter, waits for them.
-//   - A failover is the time from a holder's failure until the waiter has the lock.
-//   - An outage is a limited time in which a holder cannot reach the server. The holder survives
-//     the outage if it still has its locks afterwards.
+//   - A holder survives an outage if it still has its locks afterwards.
 //   - A setting is a ttl together with a renewal interval.
 //   - The needs are the limits that the user of Tune sets: the longest acceptable failover, and the
 //     outage that a holder must survive.
 //   - A trial is one experiment of Tune, such as one outage. The final trial tests the best setting
 //     once more.
-//   - A "use" is a way to run a lock, such as directly or in a leader election; see [Use].
-//   - An overlap is a time in which two clients hold the same lock.
+//   - A use is a way to run a lock, such as directly or in a leader election; see [Use].
 //   - The conditions are background faults, such as latency, under which a lock is measured
 //     (faults.go).
 //

@@ -77,8 +77,8 @@ func (c FailoverConfig) Validate() error {
 		return fmt.Errorf("parallel %d is not between 1 and %d", c.Parallel, limit)
 	}
 	return cmp.Or(
-		known("failure", c.Failures, Failures()),
-		distinct("failure", c.Failures),
+		checkKnown("failure", c.Failures, Failures()),
+		checkDistinct("failure", c.Failures),
 		validateEffort(cmp.Or(c.Samples, 1), cmp.Or(c.Duration, 1)),
 		conditions(c.Faults).validate(),
 		c.Target.Validate(),
@@ -114,16 +114,16 @@ func failoverAnswer(cells []result.Cell) string {
 	ttl := cells[0].Label(result.TTLLabel)
 	switch f := fault.Effect(cells[0].Label(result.FailureLabel)); f {
 	case NoFailure:
-		return fmt.Sprintf("Healthy holders with ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
+		return fmt.Sprintf("Healthy holders with ttl %s: %s.", ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
 	case fault.PartitionRequests, fault.PartitionReplies:
-		return fmt.Sprintf("Failover after a one-way partition, ttl %s: %s.", ttl, curve(cells, result.FailureLabel, string(f)))
+		return fmt.Sprintf("Failover after a one-way partition, ttl %s: %s.", ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
 	default:
-		return fmt.Sprintf("Failover after a %s, ttl %s: %s.", f, ttl, curve(cells, result.FailureLabel, string(f)))
+		return fmt.Sprintf("Failover after a %s, ttl %s: %s.", f, ttl, summarizeSeries(cells, result.FailureLabel, string(f)))
 	}
 }
 
 // failover starts the clients, and adds a cell for each combination of a failure and a set of
-// background faults. The callback "labels" returns the labels of the cell for such a combination.
+// background faults. The labels callback returns the labels of the cell for such a combination.
 func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(fault.Effect, fault.Plan) []result.Label) error {
 	all := conditions(c.Faults).orNone()
 	return b.run(ctx, c.Target, 2, all.skewed(2), func(s *session) error {
@@ -138,9 +138,9 @@ func (b *benchmark) failover(ctx context.Context, c FailoverConfig, labels func(
 		for i, failure := range f.c.Failures {
 			for j, faults := range all {
 				c.progress("%d of %d: %s", i*len(all)+j+1, len(f.c.Failures)*len(all), cellName(labels(failure, faults)))
-				// The tally "calibration" has the overlaps that newFailer saw while it found out whether
-				// the lock renews its leases. They belong to no cell, but must not go unreported, so the
-				// first cell counts them.
+				// calibration has the overlaps that newFailer saw while it found out whether the lock renews
+				// its leases. They belong to no cell, but must not go unreported, so the first cell counts
+				// them.
 				t := &tally{overlaps: calibration.overlaps}
 				calibration.overlaps = 0
 				err := f.measure(failure, faults, t)
@@ -183,7 +183,7 @@ func (b *benchmark) noteIgnoredTTL(s *session, t *tally, failure fault.Effect, f
 	tooSlow := len(t.samples) > 0 && median > 2*s.TTL
 	if t.stuck > 0 || tooFast || tooSlow {
 		b.Notef("%s does not seem to use the ttl that it is given, or adds delays of its own: a failover should take about %s.",
-			s.target.name(), s.TTL)
+			s.target.displayName(), s.TTL)
 	}
 }
 
@@ -214,7 +214,7 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 			return nil, err
 		}
 	}
-	parallel, err := s.parallel(maxParallel)
+	parallel, err := s.batchSize(maxParallel)
 	if err != nil {
 		return nil, err
 	}
@@ -222,20 +222,20 @@ func newFailer(s *session, c FailoverConfig, t *tally) (*failer, error) {
 	c.Duration = cmp.Or(c.Duration, DefaultFailoverTTLs*s.TTL)
 	c.Parallel = cmp.Or(c.Parallel, parallel)
 	f := &failer{session: s, c: c}
-	if f.renews, err = s.renews(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
+	if f.renews, err = s.renewsLeases(t); err == nil && !f.renews && slices.Contains(c.Failures, NoFailure) {
 		err = errors.New("the lock is not renewed, so it has no false failovers to count")
 	}
 	return f, err
 }
 
-// The method "parallel" returns how many locks a batch can have without overloading the server. The
-// result is at least minParallel and at most "limit".
-func (s *session) parallel(limit int) (int, error) {
+// batchSize returns how many locks a batch can have without overloading the server. The result is
+// at least minParallel and at most "limit".
+func (s *session) batchSize(limit int) (int, error) {
 	cycle, err := s.cycleTime(2 * warmUpCycles)
 	if err != nil {
 		return 0, err
 	}
-	// The variable "cycle" is the time of one acquire and release. Estimate that the holder and the
+	// cycle is the time of one acquire and release. Estimate that the holder and the
 	// waiter of one lock cost the server 2*cycle in every renewal interval. Return how many such
 	// locks fit into that interval.
 	return min(max(int(s.RenewEvery/(2*cycle)), minParallel), limit), nil
@@ -251,11 +251,11 @@ func (s *session) canInject(f fault.Effect) error {
 	return s.supported(fault.Fault{Effect: f, Target: holder})
 }
 
-// The method "measure" takes the samples of one cell, and adds them to t. It sets up a batch of
-// locks and makes the holder fail. It repeats that until there are enough samples, the time is up,
-// or a lock is not taken over in time. For NoFailure it calls the method "watch" instead.
+// measure takes the samples of one cell, and adds them to t. It sets up a batch of locks and makes
+// the holder fail. It repeats that until there are enough samples, the time is up, or a lock is not
+// taken over in time. For NoFailure it calls the watch method instead.
 //
-// The parameter "faults" has the background faults. If one of them is a partition, it recurs in a
+// The faults parameter has the background faults. If one of them is a partition, it recurs in a
 // cycle. For example, a partition of 1s cuts a client off for the first second of every five; see
 // PartitionPeriod. A failover may then depend on where in the waiter's cycle the holder fails,
 // because a waiter that is cut off cannot take a lock over. So the batches cover the cycle evenly.
@@ -283,9 +283,9 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 	if partition > 0 {
 		minBatches = PartitionPeriod // enough to cover the waiter's cycle of partitions once
 	}
-	// "batches" is the number of batches that are expected to be needed for all samples.
+	// batches is the number of batches that are expected to be needed for all samples.
 	batches := (f.c.Samples + f.c.Parallel - 1) / f.c.Parallel
-	// "lost" counts the locks that the holder lost before it was made to fail.
+	// lost counts the locks that the holder lost before it was made to fail.
 	lost := 0
 	for i := 0; t.stuck == 0 && (i < minBatches || f.open(w, t)); i++ {
 		n := f.c.Parallel
@@ -333,7 +333,7 @@ func (f *failer) measure(failure fault.Effect, faults fault.Plan, t *tally) erro
 // returns the number of locks that the holder had already lost before the failure. Those locks give
 // no sample.
 func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
-	defer b.timing(t)()
+	defer b.startStopwatch(t)()
 	kept := b.kept()
 	var began atomic.Int64
 	f := fault.Fault{Effect: failure, Target: holder}
@@ -352,7 +352,7 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 	}
 	b.harmed = true
 	if failure == fault.Crash {
-		// After a crash, calling the function "heal" would start the holder again. Put that off until
+		// After a crash, calling the heal function would start the holder again. Put that off until
 		// batch.end, and give takeOver a function that does nothing.
 		b.restart = heal
 		heal = func() error { return nil }
@@ -363,22 +363,22 @@ func (b *batch) fail(failure fault.Effect, t *tally) (lost int, err error) {
 // kept reports for each lock whether the holder still has it.
 func (b *batch) kept() []bool {
 	kept := make([]bool, len(b.locks))
-	b.each(len(kept), func(i int) { kept[i] = b.keeps(i) })
+	b.runConcurrently(len(kept), func(i int) { kept[i] = b.stillHeld(i) })
 	return kept
 }
 
 // takeOver waits until the waiter has taken over the locks after a failure, and adds the time of
 // each failover to t. A lock that is not taken over within b.limit gives no sample, and is counted
-// in t.stuck. takeOver then calls the function "heal" to end the failure.
+// in t.stuck. takeOver then calls the heal function to end the failure.
 //
-// "began" is the time of the failure, and "kept" says which locks the holder still had just before
-// it. The result "lost" counts the locks that the holder had lost before the failure. These are the
-// locks that were not kept, and those that the waiter was granted before "began". They give no
+// began is the time of the failure, and kept says which locks the holder still had just before
+// it. The result counts the locks that the holder had lost before the failure. These are the
+// locks that were not kept, and those that the waiter was granted before began. They give no
 // sample.
 func (b *batch) takeOver(kept []bool, began time.Duration, heal func() error, t *tally) (lost int, err error) {
 	var notKept atomic.Int64
 	checks := make([]func(), len(kept))
-	b.each(len(kept), func(i int) {
+	b.runConcurrently(len(kept), func(i int) {
 		granted := kept[i] && b.awaited[i].Wait(began+b.limit-b.Now())
 		switch at := b.awaited[i].Times().Granted; {
 		case granted && at >= began:
@@ -409,7 +409,7 @@ func (f *failer) watch(span, limit time.Duration, t *tally) error {
 	b, err := f.newBatch(holder, waiter, f.c.Parallel, limit)
 	if err == nil {
 		began := f.Now()
-		end := f.timing(t)
+		end := f.startStopwatch(t)
 		b.harmed = true
 		f.Sleep(span)
 		end()

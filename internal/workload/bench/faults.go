@@ -89,7 +89,7 @@ func (c conditions) validate() error {
 			return errors.New("a list of faults has the same value twice")
 		}
 		for _, f := range p {
-			switch err := cmp.Or(known("fault", []fault.Effect{f.Effect}, Conditions()), f.Validate()); {
+			switch err := cmp.Or(checkKnown("fault", []fault.Effect{f.Effect}, Conditions()), f.Validate()); {
 			case err != nil:
 				return err
 			case (f.Effect == fault.Partition) != (f.Duration > 0):
@@ -204,7 +204,7 @@ func (s *session) apply(f fault.Fault) (end func() error, err error) {
 // flap injects f again and again until "stop" is called. Each cycle lasts PartitionPeriod times
 // f.Duration. The fault is active for the first f.Duration of the cycle, and the rest is a gap.
 //
-// The argument "phase" says how far into the first cycle flap begins. For example, with a Duration
+// The phase argument says how far into the first cycle flap begins. For example, with a Duration
 // of 1s, a phase of 0.25s starts the fault at once for the remaining 0.75s, and a phase of 3s starts
 // it after 2s.
 func (s *session) flap(f fault.Fault, phase time.Duration) (stop func() error) {

@@ -114,7 +114,7 @@ func (c PeersConfig) Validate() error {
 		}
 		names = append(names, t.Subject.Name)
 	}
-	return distinct("subject", names)
+	return checkDistinct("subject", names)
 }
 
 // Peers compares locks on one server with the same lease. The locks take turns in alternating
@@ -153,7 +153,7 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 		t.Progress = func(step string) {
 			c.progress("round %d of %d, %s: %s", turn/len(targets)+1, rounds, names[i], step)
 		}
-		err = b.acquire(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
+		err = b.forEachRow(ctx, c.acquireConfig(t), func(r row, measure func(*tally) error) error {
 			return measure(&tallies[slices.Index(c.acquireConfig(t).Cases, r.Case)*len(targets)+i])
 		})
 	}
@@ -185,15 +185,15 @@ func Peers(ctx context.Context, c PeersConfig) (*result.Result, error) {
 			b.Notef("%s: %s.", names[i], text)
 		}
 	}
-	return b.finish(ctx, err, compare(b.Cells, names))
+	return b.finish(ctx, err, comparePeers(b.Cells, names))
 }
 
 // describePeer returns what the short name of the lock leaves out: its full name and its settings.
 // It says nothing of the reference lock's settings, because apart from the lease they are its defaults.
 func (t Target) describePeer(short string) string {
 	var parts []string
-	if short != t.name() {
-		parts = append(parts, t.name())
+	if short != t.displayName() {
+		parts = append(parts, t.displayName())
 	}
 	switch s := t.scenario(1).Settings(0); {
 	case t.Subject.DescribeSettings != nil:
@@ -206,18 +206,18 @@ func (t Target) describePeer(short string) string {
 }
 
 // peerNames returns a short name for each target. For a built-in library, that is the subject's
-// name without scenario.LibraryPrefix, and for any other lock it is Target.name. If two short names
-// would be the same, peerNames returns every subject's Name unchanged instead.
+// name without scenario.LibraryPrefix, and for any other lock it is Target.displayName. If two
+// short names would be the same, peerNames returns every subject's Name unchanged instead.
 func peerNames(targets []Target) []string {
 	var names []string
 	for _, t := range targets {
 		name, builtIn := strings.CutPrefix(t.Subject.Name, scenario.LibraryPrefix)
 		if !builtIn {
-			name = t.name()
+			name = t.displayName()
 		}
 		names = append(names, name)
 	}
-	if distinct("", names) != nil {
+	if checkDistinct("", names) != nil {
 		for i, t := range targets {
 			names[i] = t.Subject.Name
 		}
@@ -225,12 +225,11 @@ func peerNames(targets []Target) []string {
 	return names
 }
 
-// The function "compare" compares each cell of each peer with the first lock's cell for the same
-// case; see compareCell. The parameter "names" lists all locks, beginning with the first lock. The
-// text returned has a sentence for each peer that says in which cases the peer is faster or slower.
-// If a lock had two holders at once, its sentence says only that, and comes before the other
-// sentences.
-func compare(cells []result.Cell, names []string) string {
+// comparePeers compares each cell of each peer with the first lock's cell for the same case; see
+// compareCell. The names parameter lists all locks, beginning with the first lock. The text
+// returned has a sentence for each peer that says in which cases the peer is faster or slower. If a
+// lock had two holders at once, its sentence says only that, and comes before the other sentences.
+func comparePeers(cells []result.Cell, names []string) string {
 	var sentences []string
 	for _, name := range names {
 		var broken []string            // the cases in which this lock had two holders
@@ -269,8 +268,8 @@ func compare(cells []result.Cell, names []string) string {
 	return strings.Join(sentences, " ")
 }
 
-// compareCell compares the median of c, a peer's cell, with the median of the parameter
-// "reference", which is the first lock's cell for the same case. It returns an outcome such as
+// compareCell compares the median of c, a peer's cell, with the median of the reference
+// parameter, which is the first lock's cell for the same case. It returns an outcome such as
 // result.Faster, or "" if either cell has no median. The outcome also becomes c.Remark, unless c
 // already has a remark. Unless the host was overloaded, the ratio of the medians is added to
 // c.Metrics.

@@ -14,7 +14,7 @@ var burst = result.Label{Key: result.CaseLabel, Value: string(Burst)}
 
 // uniform returns a tally of n samples, spread evenly from low to high milliseconds.
 func uniform(n, low, high time.Duration) *tally {
-	t := &tally{timed: time.Second}
+	t := &tally{elapsed: time.Second}
 	for i := range n {
 		t.add((low*n + (high-low)*i) * time.Millisecond / n)
 	}
@@ -23,7 +23,7 @@ func uniform(n, low, high time.Duration) *tally {
 
 // stalled marks t as measured on a host that stalled for half of the time.
 func stalled(t *tally) *tally {
-	t.stalled = t.timed / 2
+	t.stalled = t.elapsed / 2
 	return t
 }
 
@@ -44,7 +44,7 @@ func TestPeersVerdicts(t *testing.T) {
 		for i, one := range []*tally{c.first, c.peer} {
 			b.addCell(one, result.AcquireName, false, burst, result.Label{Key: result.SubjectLabel, Value: names[i]})
 		}
-		answer := compare(b.Cells, names)
+		answer := comparePeers(b.Cells, names)
 		if got := b.Cells[1].Remark; got != c.want || !strings.Contains(answer, "peer is "+c.want+" in burst") {
 			t.Errorf("%q, want %q: %s", got, c.want, answer)
 		}
@@ -101,7 +101,7 @@ func TestOverloadedTrialConfirmsNothing(t *testing.T) {
 
 func TestOverloadedTrialRefutesNothing(t *testing.T) {
 	for stalled, unknown := range map[time.Duration]bool{0: false, time.Second: true} {
-		tuner := tuner{benchmark: newBenchmark(result.Tune, Target{}), lastRound: tally{timed: 2 * time.Second, stalled: stalled}}
+		tuner := tuner{benchmark: newBenchmark(result.Tune, Target{}), lastRound: tally{elapsed: 2 * time.Second, stalled: stalled}}
 		if answer := tuner.reject("No advice."); tuner.Incomplete != unknown || tuner.Failed == unknown {
 			t.Errorf("stalled for %v: %q, incomplete %v, failed %v", stalled, answer, tuner.Incomplete, tuner.Failed)
 		}

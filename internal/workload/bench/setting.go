@@ -28,17 +28,17 @@ var outages = [...]fault.Effect{fault.Hold, fault.Partition, fault.Disconnect, f
 type setting struct {
 	// ttl and renew are the ttl and the renewal interval that the lock is asked to use.
 	ttl, renew time.Duration
-	// The field "uses" lists the ways to run the lock with this setting, such as directly or in a
-	// leader election; see TuneConfig.Uses.
+	// uses lists the ways to run the lock with this setting, such as directly or in a leader election;
+	// see TuneConfig.Uses.
 	uses []Use
 
-	// The field "failover" is the failover time that Tune reports to the user. It is the slowest
-	// measured failover plus a safety margin of marginPercent, or negative if it is unknown.
+	// failover is the failover time that Tune reports to the user. It is the slowest measured failover
+	// plus a safety margin of marginPercent, or negative if it is unknown.
 	failover time.Duration
-	// The field "survives" is the length of outage that Tune tells the user a holder can survive, or
-	// negative if it is unknown. It is less than what was measured, so that it holds for every kind
-	// of outage and every Use; see setFigures.
-	survives time.Duration
+	// survivableOutage is the length of outage that Tune tells the user a holder can survive, or
+	// negative if it is unknown. It is less than what was measured, so that it holds for every kind of
+	// outage and every Use; see setFigures.
+	survivableOutage time.Duration
 
 	// partial reports that an error or an interruption cut the measurement short.
 	partial bool
@@ -58,10 +58,9 @@ type setting struct {
 	skew search
 	// requests is the number of requests per hour that a holder and one waiter send for one lock.
 	requests float64
-	// The field "silent" is set if an undisturbed holder sent at most one request while countRequests
-	// watched it. If such a holder keeps its lock for longer than the ttl, it does so without
-	// renewals. That suggests that the lock uses a much longer ttl than it was given; see
-	// series.checkTTL.
+	// silent is set if an undisturbed holder sent at most one request while countRequests watched it.
+	// If such a holder keeps its lock for longer than the ttl, it does so without renewals. That
+	// suggests that the lock uses a much longer ttl than it was given; see series.checkTTL.
 	silent bool
 	// undisturbed is the tally of the trials that inject no fault, and records whether mutual
 	// exclusion held in them. The host's stalls during all rounds are added to this tally too.
@@ -80,10 +79,10 @@ func (s *setting) slowest() time.Duration {
 	return slices.Max(s.failovers.samples)
 }
 
-// The method "reserve" returns the greatest Use.Reserve in s.uses, or 0 if s.uses is empty. A
-// Reserve is the time by which a Use shortens the outage that a holder survives. For example, a
-// leader election may stop the leader's work some time before the lease ends.
-func (s *setting) reserve() (d time.Duration) {
+// maxReserve returns the greatest Use.Reserve in s.uses, or 0 if s.uses is empty. A Reserve is the
+// time by which a Use shortens the outage that a holder survives. For example, a leader election
+// may stop the leader's work some time before the lease ends.
+func (s *setting) maxReserve() (d time.Duration) {
 	for _, u := range s.uses {
 		d = max(d, u.Reserve)
 	}
@@ -100,17 +99,17 @@ func (s *setting) outagesWhere(f func(*search) bool) (names []string) {
 	return names
 }
 
-// setFigures computes s.failover and s.survives from the measurements. For s.survives, it takes the
-// longest survived outage of each kind, subtracts s.reserve() and a safety margin, and keeps the
-// least of these times.
+// setFigures computes s.failover and s.survivableOutage from the measurements. For
+// s.survivableOutage, it takes the longest survived outage of each kind, subtracts s.maxReserve()
+// and a safety margin, and keeps the least of these times.
 func (s *setting) setFigures() {
 	s.failover = withMargin(s.slowest())
-	s.survives = -1
+	s.survivableOutage = -1
 	for i := range s.outages {
-		passed := s.outages[i].passed()
-		d := withoutMargin(max(0, passed-s.reserve()))
-		if passed >= 0 && (s.survives < 0 || d < s.survives) {
-			s.survives = d
+		passed := s.outages[i].greatestHarmless()
+		d := withoutMargin(max(0, passed-s.maxReserve()))
+		if passed >= 0 && (s.survivableOutage < 0 || d < s.survivableOutage) {
+			s.survivableOutage = d
 		}
 	}
 }
@@ -130,9 +129,9 @@ type search struct {
 	tally
 }
 
-// The method "passed" returns the greatest size that did no harm and is less than every size that
-// did. It returns 0 if the least size that was tried did harm, and -1 if no size was tried.
-func (s *search) passed() time.Duration {
+// greatestHarmless returns the greatest size that did no harm and is less than every size that did.
+// It returns 0 if the least size that was tried did harm, and -1 if no size was tried.
+func (s *search) greatestHarmless() time.Duration {
 	greatest := time.Duration(-1)
 	if s.failed > 0 {
 		greatest = 0
@@ -147,13 +146,13 @@ func (s *search) passed() time.Duration {
 	return greatest
 }
 
-// The method "next" returns n sizes for the next round to try. They evenly divide the range from
-// the greatest harmless size to the least harmful size. If no size has done harm yet, the range
-// ends at the parameter "limit".
+// nextSizes returns n sizes for the next round to try. They evenly divide the range from the
+// greatest harmless size to the least harmful size. If no size has done harm yet, the range ends at
+// the limit parameter.
 //
-// The argument "need" is the size that the user requires the lock to tolerate, or 0.
-func (s *search) next(n int, limit, need time.Duration) (sizes []time.Duration) {
-	low, high := max(0, s.passed()), cmp.Or(s.failed, limit)
+// The need argument is the size that the user requires the lock to tolerate, or 0.
+func (s *search) nextSizes(n int, limit, need time.Duration) (sizes []time.Duration) {
+	low, high := max(0, s.greatestHarmless()), cmp.Or(s.failed, limit)
 	step := (high - low) / time.Duration(n+1)
 	for i := range n {
 		sizes = append(sizes, (low + step*time.Duration(i+1)).Round(time.Millisecond))
@@ -214,7 +213,7 @@ const (
 	commonWaiter = 5
 	// cutOffHolder is the holder that cutOff partitions from the server.
 	cutOffHolder = 6
-	// outageHolders is the index of the first holder that the method "survival" uses. There are
+	// outageHolders is the index of the first holder that the survival method uses. There are
 	// searchWidth such holders for each kind of outage.
 	outageHolders = 7
 	// settingClients is the total number of clients.
@@ -247,23 +246,22 @@ const (
 	skewRounds = 6
 )
 
-// The method "prepare" finds out three things that the trials depend on, and stores them in the
-// parameter "set": how many locks the server can handle, whether clock skew can be injected, and
-// whether the lock renews its leases. The parameter "known" is another setting that has already
-// been measured for this lock, or nil. If it is nil, session.prepare also tests a race for a free
-// lock.
-func (s *session) prepare(set, known *setting) error {
-	parallel, err := s.parallel(2 * maxParallel)
+// prepare finds out three things that the trials depend on, and stores them in set: how many locks
+// the server can handle, whether clock skew can be injected, and whether the lock renews its
+// leases. previous is another setting that has already been measured for this lock, or nil. If it
+// is nil, session.prepare also tests a race for a free lock.
+func (s *session) prepare(set, previous *setting) error {
+	parallel, err := s.batchSize(2 * maxParallel)
 	if err != nil {
 		return err
 	}
-	// The server can handle about as many locks as the variable "parallel" says. Give half of them to
+	// The server can handle about as many locks as batchSize has returned. Give half of them to
 	// the trial that measures failovers, and leave room for the trials that run at the same time.
 	set.parallel = max(parallel/2, minParallel)
 	set.skew.skipped = s.supported(clockSkew(s.TTL)...)
-	if known != nil {
+	if previous != nil {
 		// The remaining tests do not depend on the setting, so they need not be repeated.
-		set.renews = known.renews
+		set.renews = previous.renews
 		return nil
 	}
 	// Check that only one client wins if several clients race for a free lock. The trials do not
@@ -271,15 +269,15 @@ func (s *session) prepare(set, known *setting) error {
 	const clients, samples = 4, 200
 	a := &acquirer{session: s, limit: s.callLimit()}
 	a.bursts(clients, s.newWindow(samples, s.TTL, nil), &set.undisturbed)
-	set.renews, err = s.renews(&set.undisturbed)
+	set.renews, err = s.renewsLeases(&set.undisturbed)
 	return err
 }
 
-// searchTrials returns the trials of the given round, which counts from 0. The argument "need" is
-// the length of outage that the user requires a holder to survive, or 0; see search.next.
+// searchTrials returns the trials of the given round, which counts from 0. The need argument is
+// the length of outage that the user requires a holder to survive, or 0; see search.nextSizes.
 func (s *session) searchTrials(set *setting, round int, need time.Duration) (trials []trial) {
 	if round < searchRounds {
-		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.next(searchWidth, s.TTL, need) })
+		trials = s.outageTrials(set, func(x *search) []time.Duration { return x.nextSizes(searchWidth, s.TTL, need) })
 		trials = append(trials, trial{run: func() (*batch, error) { return nil, s.countRequests(set) }})
 		if set.failovers.stuck == 0 {
 			trials = append(trials, s.failoverTrial(set, round))
@@ -296,7 +294,7 @@ func (s *session) searchTrials(set *setting, round int, need time.Duration) (tri
 	// the least harmful one.
 	skew := maxSkewTTLs * s.TTL
 	if set.skew.failed > 0 {
-		skew = set.skew.next(1, 0, 0)[0]
+		skew = set.skew.nextSizes(1, 0, 0)[0]
 	}
 	if set.skew.skipped == nil && (round == 0 || set.skew.failed > 0) {
 		trials = append(trials, set.skew.trial(skew, func() (*batch, bool, error) { return s.skewTrial(set, skew) }))
@@ -346,10 +344,10 @@ func (s *session) runRound(set *setting, trials []trial) error {
 	s.Sleep(s.RenewEvery + s.PollEvery/2)
 	batches := make([]*batch, len(trials))
 	errs := make([]error, len(trials))
-	end := s.timing(&set.undisturbed)
-	s.each(len(trials), func(i int) { batches[i], errs[i] = trials[i].run() })
+	end := s.startStopwatch(&set.undisturbed)
+	s.runConcurrently(len(trials), func(i int) { batches[i], errs[i] = trials[i].run() })
 	end()
-	s.each(len(trials), func(i int) {
+	s.runConcurrently(len(trials), func(i int) {
 		if b := batches[i]; b != nil {
 			_, err := b.end(trials[i].tally)
 			errs[i] = cmp.Or(errs[i], err)
@@ -397,7 +395,7 @@ func (s *session) cutOff() (*batch, error) {
 		return b, err
 	}
 	b.harmed = true
-	s.each(len(b.locks), func(i int) {
+	s.runConcurrently(len(b.locks), func(i int) {
 		if s.Until(2*s.TTL, b.awaited[i].Granted) {
 			b.held[i].Check(s.PollEvery)
 		}
@@ -409,10 +407,9 @@ func (s *session) cutOff() (*batch, error) {
 // locks, and the failover time of each lock is added to t. A power loss gives the slowest failover,
 // because nothing closes the holder's connections and a whole ttl is still to run.
 //
-// The parameter "renews" says whether the lock renews its leases. If so, the power loss follows the
-// holder's nth request, counted from a time when every lock has been renewed at least once. The
-// caller picks nth so that this request is likely to complete a renewal. The caller must end the
-// batch.
+// If the lock renews its leases, the power loss follows the holder's nth request, counted from a
+// time when every lock has been renewed at least once. The caller picks nth so that this request is
+// likely to complete a renewal. The caller must end the batch.
 func (s *session) powerLoss(renews bool, n, nth int, t *tally) (*batch, error) {
 	b, err := s.newBatch(failoverHolder, commonWaiter, n, s.callLimit())
 	if err != nil {
@@ -467,10 +464,10 @@ func (s *session) skewTrial(set *setting, d time.Duration) (_ *batch, harmless b
 		hold = s.TTL * 9 / 10
 	}
 	// The skew has done harm if the history shows an overlap. It has also done harm if the waiter
-	// took the lock while the holder's lease still seemed valid, which the variable "robbed" records.
-	// That does not always show as an overlap. For example, the waiter takes the lock too early, and
-	// batch.end asks the holder whether it still has the lock. The holder's library checks with the
-	// server, and answers no. The history then has no overlap, although the holder was robbed.
+	// took the lock while the holder's lease still seemed valid. That does not always show as an
+	// overlap. For example, the waiter takes the lock too early, and batch.end asks the holder whether
+	// it still has the lock. The holder's library checks with the server, and answers no. The history
+	// then has no overlap, although the holder was robbed.
 	robbed := err == nil && s.Until(hold, b.taken) && b.held[0].Valid()
 	overlaps, endErr := b.end(&set.skew.tally)
 	return nil, !robbed && overlaps == 0, cmp.Or(s.Err(), err, endErr)

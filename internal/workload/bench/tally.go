@@ -24,21 +24,20 @@ type tally struct {
 	mu sync.Mutex
 	// samples has the measured times, in the order in which they were added.
 	samples []time.Duration
-	// The field "stuck" counts the operations, such as acquires, for which the benchmark gave up
-	// waiting. They gave no sample. They were also the slowest operations, so quantiles of the
-	// remaining samples would be too low. A cell with any stuck operation therefore reports no
-	// quantiles.
+	// stuck counts the operations, such as acquires, for which the benchmark gave up waiting. They
+	// gave no sample. They were also the slowest operations, so quantiles of the remaining samples
+	// would be too low. A cell with any stuck operation therefore reports no quantiles.
 	stuck int
-	// The field "limit" is how long the benchmark waited for a stuck operation before it gave up. If
-	// several were stuck, it is the limit of the one that was recorded last.
-	limit time.Duration
+	// stuckAfter is how long the benchmark waited for a stuck operation before it gave up. If several
+	// were stuck, it is the limit of the one that was recorded last.
+	stuckAfter time.Duration
 	// overlaps counts the times that two clients held a lock at once.
 	overlaps int
 	// unchecked is the reason why mutual exclusion could not be checked, or "" if it could.
 	unchecked string
-	// The field "piped" is set if the subject is a program that does not time its own calls.
-	// Lockproof sends each call to the program through a pipe, and must then time the call from its
-	// own end. So the samples include the time that messages spend in that pipe.
+	// piped is set if the subject is a program that does not time its own calls. Lockproof sends each
+	// call to the program through a pipe, and must then time the call from its own end. So the samples
+	// include the time that messages spend in that pipe.
 	piped bool
 	// metrics has further figures for the cell, such as the number of requests.
 	metrics []result.Metric
@@ -48,10 +47,9 @@ type tally struct {
 	// remark becomes the cell's Remark, unless addCell has a more important one, such as that an
 	// operation was stuck.
 	remark string
-	// The field "timed" is how long the measurement took.
-	timed time.Duration
-	// The field "stalled" is the part of that time in which the host did not run the benchmark or its
-	// clients.
+	// elapsed is how long the measurement took.
+	elapsed time.Duration
+	// stalled is the part of that time in which the host did not run the benchmark or its clients.
 	stalled time.Duration
 }
 
@@ -61,7 +59,7 @@ const maxStalledShare = 0.1
 
 // overloaded reports whether the host stalled so much that the samples say more about the host than
 // about the lock.
-func (t *tally) overloaded() bool { return float64(t.stalled) > maxStalledShare*float64(t.timed) }
+func (t *tally) overloaded() bool { return float64(t.stalled) > maxStalledShare*float64(t.elapsed) }
 
 // update calls f with t.mu held.
 func (t *tally) update(f func()) {
@@ -76,7 +74,7 @@ func (t *tally) add(d time.Duration) { t.update(func() { t.samples = append(t.sa
 func (t *tally) addStuck(limit time.Duration) {
 	t.update(func() {
 		t.stuck++
-		t.limit = limit
+		t.stuckAfter = limit
 	})
 }
 
@@ -86,10 +84,10 @@ func (t *tally) count() (n int) {
 	return n
 }
 
-// The method "check" tests the history of the given locks for mutual exclusion, and records the
-// outcome in t. It returns the number of overlaps that it found. No client may still hold or wait
-// for any of the locks.
-func (t *tally) check(s *session, locks ...string) (overlaps int) {
+// checkExclusion tests the history of the given locks for mutual exclusion, and records the outcome
+// in t. It returns the number of overlaps that it found. No client may still hold or wait for any
+// of the locks.
+func (t *tally) checkExclusion(s *session, locks ...string) (overlaps int) {
 	p := s.CheckExclusion(locks...)
 	t.update(func() {
 		switch p.Verdict {
@@ -113,7 +111,7 @@ type window struct {
 }
 
 // newWindow returns the window for a measurement that begins now, under the background faults f. The
-// argument "target" is the number of samples to take, and "duration" is the time limit.
+// target argument is the number of samples to take, and "duration" is the time limit.
 func (s *session) newWindow(target int, duration time.Duration, f fault.Plan) window {
 	// A partition in f recurs, once in PartitionPeriod times its duration. Measure for at least that
 	// long, because otherwise all samples could fall between two partitions. If f has no partition,
@@ -127,8 +125,8 @@ func (s *session) open(w window, t *tally) bool {
 	return s.Err() == nil && s.Now() < w.most && (t.count() < w.target || s.Now() < w.least)
 }
 
-// The constant "rounds" is the number of consecutive parts into which a cell's samples are split.
-// The median of each part is saved for benchstat, the Go tool that compares benchmark results.
+// rounds is the number of consecutive parts into which a cell's samples are split. The median of
+// each part is saved for benchstat, the Go tool that compares benchmark results.
 //
 // benchstat assumes that its values are independent of each other. Single samples are not, because a
 // slow moment of the host lengthens many of them in a row. Such a moment usually falls within one
@@ -151,9 +149,9 @@ func roundMedians(samples []time.Duration) (medians []float64) {
 // partialRemark is the remark on a cell whose measurement was cut short.
 const partialRemark = "partial"
 
-// addCell adds a cell with the contents of t to the result. The parameter "name" says what was
+// addCell adds a cell with the contents of t to the result. The name parameter says what was
 // timed, such as result.AcquireName. It is "" for a cell that has no times, such as one that only
-// counts lost locks. The parameter "partial" says that the measurement was cut short.
+// counts lost locks. If partial is true, the measurement was cut short.
 func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...result.Label) {
 	// Leave out a cell that was cut short before it had anything to show.
 	if partial && t.count() == 0 && t.overlaps == 0 && t.remark == "" {
@@ -180,7 +178,7 @@ func (b *benchmark) addCell(t *tally, name string, partial bool, labels ...resul
 		b.Incomplete = true
 		b.Notef("Mutual exclusion could not be checked: %s.", t.unchecked)
 	case t.stuck > 0:
-		c.Remark = fmt.Sprintf("%d of %d took over %s", t.stuck, t.count(), humanize.Duration(t.limit))
+		c.Remark = fmt.Sprintf("%d of %d took over %s", t.stuck, t.count(), humanize.Duration(t.stuckAfter))
 	case partial:
 		c.Remark = strings.TrimPrefix(c.Remark+", "+partialRemark, ", ")
 	}
@@ -219,14 +217,14 @@ func summary(c result.Cell) string {
 	return "too few samples"
 }
 
-// The function "curve" sums up a series of cells, such as one case at several latencies. The series
+// summarizeSeries sums up a series of cells, such as one case at several latencies. The series
 // consists of the cells with the label key=value, such as case=burst, and must not be empty. The
 // text gives the figures of the first cell and of the worst other cell, as in "p50 1.69s, p99 2.02s.
 // With latency 100ms: p50 2.1s, p99 2.72s".
-func curve(cells []result.Cell, key, value string) string {
+func summarizeSeries(cells []result.Cell, key, value string) string {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c result.Cell) bool { return c.Label(key) != value })
 	first, last := cells[0], cells[len(cells)-1]
-	// Find the worst cell other than the first, and keep it in the variable "last".
+	// Find the worst cell other than the first.
 	for _, c := range cells[1:] {
 		if slices.Compare(badness(c), badness(last)) > 0 {
 			last = c

@@ -182,7 +182,7 @@ func (c TuneConfig) Validate() error {
 			}
 		}
 	}
-	return cmp.Or(distinct("ttl", c.TTLs), distinct("renewal", c.Renewals), conditions{c.Network}.validate())
+	return cmp.Or(checkDistinct("ttl", c.TTLs), checkDistinct("renewal", c.Renewals), conditions{c.Network}.validate())
 }
 
 // Tune finds the lease setting that meets the needs, or else the setting that comes nearest. It
@@ -219,10 +219,9 @@ type tuner struct {
 	c TuneConfig
 	// measured has all settings that have been measured, for all renewal intervals.
 	measured series
-	// The field "marked" is the setting that the result singles out with a remark, or nil.
+	// marked is the setting that the result singles out with a remark, or nil.
 	marked *setting
-	// The field "remark" is the text of that remark: result.Advised, result.Nearest or
-	// result.Refuted.
+	// remark is the text of that remark: result.Advised, result.Nearest or result.Refuted.
 	remark string
 	// lastRound records for how long the host stalled in the latest round of the final trial. If a
 	// holder lost its lock or a failover was too slow in that round, the stalls may be to blame
@@ -273,7 +272,7 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 	return nil
 }
 
-// The method "measure" measures the lock with the ttl and the renewal interval in target, adds the
+// measure runs the trials of the lock with the ttl and the renewal interval in target, adds the
 // resulting setting to t.measured, and returns it. If that setting has been measured before, the
 // method returns the earlier measurement.
 //
@@ -281,27 +280,27 @@ func (t *tuner) measureSeries(ctx context.Context, r Renewal) error {
 // have expired after one ttl, so the lock seems to ignore its ttl.
 func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set := &setting{ttl: target.TTL, renew: target.RenewEvery}
-	// Look for an earlier measurement of this setting. If there is none, the loop ends with the
-	// variable "known" pointing to the setting that was measured last, or nil if this is the first.
+	// Look for an earlier measurement of this setting. If there is none, the loop ends with previous
+	// pointing to the setting that was measured last, or nil if this is the first.
 	// s.prepare below copies from it whether the lock renews its leases, to save testing that again.
-	var known *setting
-	for _, known = range t.measured {
-		if known.ttl == set.ttl && known.renew == set.renew {
-			return known, nil
+	var previous *setting
+	for _, previous = range t.measured {
+		if previous.ttl == set.ttl && previous.renew == set.renew {
+			return previous, nil
 		}
 	}
 	if t.c.Uses != nil {
 		set.uses = t.c.Uses(set.ttl, set.renew)
 	}
-	// The variable "need" is the length of outage that a holder must survive in the trials. The
-	// advice will state a shorter outage than was measured, because it deducts the greatest
-	// Use.Reserve and the safety margin. So add both to Needs.Survive here.
+	// need is the length of outage that a holder must survive in the trials. The advice will state a
+	// shorter outage than was measured, because it deducts the greatest Use.Reserve and the safety
+	// margin. So add both to Needs.Survive here.
 	var need time.Duration
 	if t.Needs.Survive > 0 {
-		need = withMargin(t.Needs.Survive) + set.reserve()
+		need = withMargin(t.Needs.Survive) + set.maxReserve()
 	}
 	err := t.run(ctx, target, settingClients, []int{skewHolder, skewWaiter}, func(s *session) error {
-		if err := s.prepare(set, known); err != nil {
+		if err := s.prepare(set, previous); err != nil {
 			return err
 		}
 		end, err := s.disturb(t.c.Network)
@@ -321,7 +320,7 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 	set.setFigures()
 	set.partial = err != nil
 	if err == nil && set.failovers.stuck > 0 {
-		return nil, fmt.Errorf("there was no failover within %s: %s", duration(set.failovers.limit), ignoresTTL(target))
+		return nil, fmt.Errorf("there was no failover within %s: %s", duration(set.failovers.stuckAfter), ignoresTTL(target))
 	}
 	// Even after an error, keep the setting if its failover time has been measured, so that the
 	// incomplete result can show it.
@@ -336,10 +335,10 @@ func (t *tuner) measure(ctx context.Context, target Target) (*setting, error) {
 // returns "" if both are confirmed, and otherwise describes the figure that was refuted.
 func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, err error) {
 	target := t.c.with(set.ttl, Renewal{Every: set.renew})
-	// set.survives is the outage that the advice will state, and it must be true of every Use. But
+	// set.survivableOutage is the outage that the advice will state, and it must be true of every Use. But
 	// the trial runs the lock directly, and the lock alone survives longer than a Use does. So
 	// lengthen the outage by that difference, which is the greatest Use.Reserve.
-	length := set.survives + set.reserve()
+	length := set.survivableOutage + set.maxReserve()
 	rounds := 1
 	if t.Needs.Survive > 0 {
 		rounds = finalOutages / searchWidth
@@ -356,12 +355,12 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 			if round == 0 {
 				trials = append(trials, s.failoverTrial(set, searchRounds))
 			}
-			if set.survives > 0 {
+			if set.survivableOutage > 0 {
 				lengths := slices.Repeat([]time.Duration{length}, searchWidth)
 				trials = append(trials, s.outageTrials(set, func(*search) []time.Duration { return lengths })...)
 			}
 			t.lastRound = tally{}
-			endRound := s.timing(&t.lastRound)
+			endRound := s.startStopwatch(&t.lastRound)
 			err = s.runRound(set, trials)
 			endRound()
 			t.trialOverloaded = t.trialOverloaded || t.lastRound.overloaded()
@@ -375,10 +374,10 @@ func (t *tuner) confirm(ctx context.Context, set *setting) (refutation string, e
 // refutation describes the figure of s that the final trial has contradicted, or returns "" if
 // there is none. The argument length is the duration of the outages in the final trial.
 func (s *setting) refutation(length time.Duration) string {
-	lost := s.outagesWhere(func(x *search) bool { return s.survives > 0 && x.failed == length })
+	lost := s.outagesWhere(func(x *search) bool { return s.survivableOutage > 0 && x.failed == length })
 	switch {
 	case len(lost) > 0:
-		return fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survives))
+		return fmt.Sprintf("a holder did not survive an outage (%s) of %s", lost[0], duration(s.survivableOutage))
 	case s.slowest() < 0 || s.slowest() > s.failover:
 		return "a failover took over " + duration(s.failover)
 	}
@@ -387,7 +386,7 @@ func (s *setting) refutation(length time.Duration) string {
 
 // ignoresTTL returns the end of the error message for a lock that does not use its ttl.
 func ignoresTTL(t Target) string {
-	return t.name() + " ignores the ttl that it is given, or rounds it; check that its adapter passes the ttl on"
+	return t.displayName() + " ignores the ttl that it is given, or rounds it; check that its adapter passes the ttl on"
 }
 
 // broken reports whether, with any of the settings, two clients held a lock at once although no
@@ -463,7 +462,7 @@ func (s *setting) fastEnough(n result.Needs) bool {
 
 // meets reports whether s meets both of the needs.
 func (s *setting) meets(n result.Needs) bool {
-	return s.fastEnough(n) && (n.Survive == 0 || s.survives >= n.Survive)
+	return s.fastEnough(n) && (n.Survive == 0 || s.survivableOutage >= n.Survive)
 }
 
 // worthRenewingMore reports whether Tune should try more frequent renewals. They let a holder
@@ -471,10 +470,10 @@ func (s *setting) meets(n result.Needs) bool {
 // meets the needs yet.
 func (t *tuner) worthRenewingMore() bool {
 	best := t.measured.best(t.Needs)
-	// Do not try if no outage was measured (best.survives is negative), because there is then no
+	// Do not try if no outage was measured (best.survivableOutage is negative), because there is then no
 	// figure to improve. Nor try if the lock had an overlap without any fault, which no setting
 	// cures.
-	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survives >= 0 && !t.measured.broken()
+	return best != nil && !best.meets(t.Needs) && t.Needs.Survive > 0 && best.survivableOutage >= 0 && !t.measured.broken()
 }
 
 // nextRoundTTL returns the next greater ttl that is a round number. Such ttls go up in tenths of a
@@ -492,7 +491,7 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 	n := c.Needs
 	first, last := m[0], m[len(m)-1]
 	failover := func(s *setting) time.Duration { return s.failover }
-	survives := func(s *setting) time.Duration { return s.survives }
+	survives := func(s *setting) time.Duration { return s.survivableOutage }
 	switch {
 	case latest.failover < 0, m.broken():
 		return 0
@@ -505,12 +504,12 @@ func (m series) guess(c TuneConfig, r Renewal, latest *setting) (ttl time.Durati
 		}
 	case len(m) > 1 && latest.meets(n):
 		return 0
-	case last.survives > 0:
+	case last.survivableOutage > 0:
 		// Only Needs.Survive is set. Take the shortest ttl that is predicted to meet it.
 		for ttl = first.ttl; ttl < maxTunedTTL && m.predict(ttl, survives) < n.Survive; {
 			ttl = nextRoundTTL(ttl)
 		}
-	case last.survives == 0 && len(m) == 1:
+	case last.survivableOutage == 0 && len(m) == 1:
 		// Outages were tried, but the advice could not promise that a holder survives any. Perhaps
 		// the lock needs a fixed time to recover from an outage, for example to reconnect, and its
 		// lease expires in that time. So try a much longer ttl.
@@ -544,7 +543,7 @@ func (m series) best(n result.Needs) (best *setting) {
 		}
 		// Otherwise prefer the longest survived outage, then the longest ttl, then the lowest rate
 		// of requests to the server.
-		return []time.Duration{1, -s.survives, -s.ttl, time.Duration(s.requests)}
+		return []time.Duration{1, -s.survivableOutage, -s.ttl, time.Duration(s.requests)}
 	}
 	for _, s := range m {
 		if s.failover >= 0 && (best == nil || slices.Compare(rank(s), rank(best)) < 0) {

@@ -13,9 +13,9 @@ import (
 	"gonum.org/v1/gonum/mathext"
 )
 
-// The constant "tail" is the probability that the true value lies below a 95% confidence interval,
-// and likewise the probability that it lies above.
-const tail = 0.025
+// tailProbability is the probability that the true value lies below a 95% confidence interval, and
+// likewise the probability that it lies above.
+const tailProbability = 0.025
 
 // reportedQuantiles returns the quantiles that a Distribution has if there are enough samples.
 func reportedQuantiles() []float64 { return []float64{0.5, 0.75, 0.9, 0.95, 0.99, 0.999} }
@@ -59,11 +59,11 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 	// an upper bound only if that number is "high" or more. Choose the ranks as close together as
 	// possible while each of these errors has a probability of at most 2.5%.
 	//
-	// The function "below" returns the probability that at most k samples are less than the true
-	// quantile. It uses the regularized incomplete beta function.
-	below := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
-	low = int64(sort.Search(int(n), func(k int) bool { return below(k) > tail }))
-	high = int64(sort.Search(int(n), func(k int) bool { return below(k) >= 1-tail })) + 1
+	// cdf returns the probability that at most k samples are less than the true quantile. It uses the
+	// regularized incomplete beta function.
+	cdf := func(k int) float64 { return mathext.RegIncBeta(float64(n)-float64(k), float64(k+1), 1-fraction) }
+	low = int64(sort.Search(int(n), func(k int) bool { return cdf(k) > tailProbability }))
+	high = int64(sort.Search(int(n), func(k int) bool { return cdf(k) >= 1-tailProbability })) + 1
 	return low, high, low >= 1 && high <= n
 }
 
@@ -72,9 +72,9 @@ func rankInterval(n int64, fraction float64) (low, high int64, ok bool) {
 // distribution, which also works for k = 0.
 func PoissonInterval(k int64) (low, high float64) {
 	if k > 0 {
-		low = mathext.GammaIncRegInv(float64(k), tail)
+		low = mathext.GammaIncRegInv(float64(k), tailProbability)
 	}
-	return low, mathext.GammaIncRegInv(float64(k+1), 1-tail)
+	return low, mathext.GammaIncRegInv(float64(k+1), 1-tailProbability)
 }
 
 // NewDistribution summarizes the samples as a Distribution with the given name. ok is false if
