@@ -36,8 +36,8 @@ const (
 	CauseOldRelease   = "the release of an earlier holder freed the lock of the holder"
 )
 
-// The function cause returns a clause that says how the next holder got the lock while the holder
-// still had it. The parameter "writes" lists the writes that the store applied during the run r, in
+// overlapCause returns a clause that says how the next holder got the lock while the holder still
+// had it. The writes parameter lists the writes that the store applied during the run r, in
 // order. The result is "" if r's violation is not one of mutual exclusion, or if the writes do not
 // single out one explanation.
 //
@@ -48,7 +48,7 @@ const (
 //	holder       -- writes the record -- holds ------------------------------
 //	any client                   -- changes the record: the cause
 //	next holder                                  -- writes the record -- holds
-func cause(r *executor.Result, writes []sim.Write) string {
+func overlapCause(r *executor.Result, writes []sim.Write) string {
 	p := r.Violated()
 	// Looking at the writes is of no use if a fault made the store break its own guarantees, because
 	// such a store changes records without a write. It is also of no use for a semaphore, where a
@@ -96,22 +96,22 @@ func cause(r *executor.Result, writes []sim.Write) string {
 }
 
 // causeAfter follows the lock's record through the given writes, and returns the cause or "". The
-// first of the writes is the one with which the holder acquired the lock. The parameter "took" is
+// first of the writes is the one with which the holder acquired the lock. takeover is
 // the write with which the next holder acquired it.
 //
 // A sim.Write does not say what was written. For example, c0 holds the lock, and c1 makes a
 // conditional write to the record. That write may have ended the lease of c0, or may only have added
 // c1 to a list of waiters. After such a write, causeAfter cannot be sure of the cause, and often
 // returns "".
-func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
+func causeAfter(r *executor.Result, writes []sim.Write, takeover sim.Write) string {
 	holder := writes[0].Client
 	key := writes[0].Key
 	lease := history.LeasePromises(r.Scenario.Settings(holder).TTL, r.Scenario.MaxClockDriftPPM).ShortestLease
-	// The variable "end" is the earliest time at which the holder's lease may run out, given the
-	// holder's writes so far.
+	// end is the earliest time at which the holder's lease may run out, given the holder's writes so
+	// far.
 	end := writes[0].Sent + lease
-	// The list "others" collects the changes of the record that may or may not have ended the lease.
-	// They are the conditional writes of other clients, and expiries in the store before "end".
+	// others collects the changes of the record that may or may not have ended the lease. They are the
+	// conditional writes of other clients, and expiries in the store before that time.
 	var others []sim.Write
 	found := "" // the cause so far; a later change of the record may put it in doubt again
 	for i, w := range writes {
@@ -136,11 +136,11 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 			if len(others) > 0 {
 				return found
 			}
-			if w.Client != holder && releasing(r.History, w) {
+			if w.Client != holder && isRelease(r.History, w) {
 				return CauseOldRelease
 			}
-			return describeOverwrite(w, holder, took.Client)
-		case w != took:
+			return describeOverwrite(w, holder, takeover.Client)
+		case w != takeover:
 			// This change may have ended the lease, so a cause that was found earlier is no longer
 			// certain.
 			others = append(others, w)
@@ -149,8 +149,8 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 		case w.At >= end:
 			// The holder's lease had run out before w, so the holder is to blame for still relying on
 			// the lease.
-			return overstayed(r, holder, end)
-		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != took.Client }):
+			return overstayCause(r, holder, end)
+		case !slices.ContainsFunc(others, func(o sim.Write) bool { return o.Client != takeover.Client }):
 			// The lease was still running, and any earlier change of the record was the next holder's
 			// own. So the next holder took the lock too early.
 			others = append(others, w)
@@ -158,7 +158,7 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 		case len(others) == 1 && others[0] == writes[i-1]:
 			// A third client made the only other change, right before w. If that change was a release, and
 			// came after the holder's grant, then it freed a lock that belonged to the holder.
-			if releasing(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
+			if isRelease(r.History, others[0]) && grantedBy(r.History, writes[0], others[0].At) {
 				found = CauseOldRelease
 			}
 		}
@@ -166,10 +166,10 @@ func causeAfter(r *executor.Result, writes []sim.Write, took sim.Write) string {
 	return found
 }
 
-// The function overstayed returns the cause for a holder that still relied on its lease after the
-// lease had run out. The parameter "end" is the time at which it ran out. If a fault had paused the
-// holder or suspended its machine at that time, the cause names the fault.
-func overstayed(r *executor.Result, holder int, end time.Duration) string {
+// overstayCause returns the cause for a holder that still relied on its lease after the lease had
+// run out. The end parameter is the time at which it ran out. If a fault had paused the holder or
+// suspended its machine at that time, the cause names the fault.
+func overstayCause(r *executor.Result, holder int, end time.Duration) string {
 	found := CauseOverstayed
 	for _, x := range r.Firings {
 		switch f := x.Fault; {
@@ -196,11 +196,10 @@ func grantedBy(h history.Events, w sim.Write, at time.Duration) bool {
 	})
 }
 
-// The function releasing reports whether the write w is certainly part of the release of an
-// exclusive lease. When w was sent, its client must have had such a release in progress. The client
-// must also have had no acquire of the same lock in progress, because w could belong to that
-// acquire.
-func releasing(h history.Events, w sim.Write) bool {
+// isRelease reports whether the write w is certainly part of the release of an exclusive lease.
+// When w was sent, its client must have had such a release in progress. The client must also have
+// had no acquire of the same lock in progress, because w could belong to that acquire.
+func isRelease(h history.Events, w sim.Write) bool {
 	// Replay the client's events up to the time at which w was sent.
 	release := false // whether a writer's release is in progress
 	acquires := 0    // the number of acquires in progress

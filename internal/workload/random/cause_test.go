@@ -57,7 +57,7 @@ func TestCauseIsEstablished(t *testing.T) {
 		"short suspend":            {overlapAt(40, suspend(1)), writes{cas(21, 0), cas(39, 1)}, CauseOverstayed},
 		"suspend within the lease": {overlapAt(28, suspend(20)), writes{cas(21, 0), cas(27, 1)}, CauseEarlyGrant},
 	} {
-		if got := cause(c.run, c.writes); got != c.want {
+		if got := overlapCause(c.run, c.writes); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -29,7 +29,7 @@ import (
 //
 // It ignores executor.ErrBypassed, which says that a client did not connect through its proxy. Such
 // a client does no harm unless the plan has faults that a proxy must inject. The method
-// player.explain checks for that case after the run.
+// orchestrator.explain checks for that case after the run.
 func warmUp(d *executor.Driver) error {
 	if err := d.WarmUp(0, 0, 1); !errors.Is(err, executor.ErrBypassed) {
 		return err
@@ -138,9 +138,9 @@ func (w *worker) holdLong(g *call.Grant) {
 // releaseLate waits until another client has been granted lock 0, and then releases g, c0's ended
 // lease of that lock. That tests that a late release does not free the lock of the next holder.
 //
-// A fault has cut c0 off from the store, and the parameter "from" is the time at which that fault
-// ends. The parameter "to" is the time at which c0 releases g even if no other client has been
-// granted the lock. Both are true times.
+// A fault has cut c0 off from the store, and from is the time at which that fault ends. The
+// parameter to is the time at which c0 releases g even if no other client has been granted the
+// lock. Both are true times.
 //
 // The wait also tests the loss signal. c0 can reach the store again while it waits, so its library
 // has time to notice the loss. If no signal has come by the release, the checker can tell that the
@@ -151,7 +151,7 @@ func (w *worker) releaseLate(g *call.Grant, from, to time.Duration) {
 		return
 	}
 	// Set the flag w.overdue, and wait until it is cleared. The next client that is granted lock 0
-	// clears it, in worker.use, and then holds the lock for a whole ttl.
+	// clears it, in worker.useLease, and then holds the lock for a whole ttl.
 	for w.overdue.Store(true); w.overdue.Load() && w.Now() < to; {
 		if w.rt.Sleep(w.ctx, w.ttl/50) != nil {
 			return

@@ -113,45 +113,45 @@ func (rn Runner) Run(ctx context.Context, subject subjects.Subject, s scenario.S
 	// the optional features of the subject that s.Features names.
 	s = s.WithVariant(subject)
 	featured, _ := s.WithFeatures(subject) // ValidateFor has reported any error
-	p := &player{generator: generator{
+	o := &orchestrator{generator: generator{
 		scenario: s,
 		promises: s.Promises(featured),
 		external: world.External(featured),
 	}}
-	p.sharesServer = rn.shared != nil
-	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: p.play}
+	o.sharesServer = rn.shared != nil
+	spec := executor.RunSpec{Subject: subject, Scenario: s, Cold: true, Log: world.LogOutline, Play: o.play}
 	if rn.LogRequests {
 		spec.Log = world.LogCalls
 	}
 	lab := executor.Lab{Backends: rn.Backends, StuckAfter: rn.StuckAfter}
 	switch err := errors.Join(cmp.Or(rn.shared, &lab).Run(ctx, spec), lab.Close()); {
-	case errors.Is(err, sim.ErrStuck) && p.Driver != nil:
-		// The subject got stuck while p.play was running, so p.play never recorded a result.
+	case errors.Is(err, sim.ErrStuck) && o.Driver != nil:
+		// The subject got stuck while o.play was running, so o.play never recorded a result.
 		// Getting stuck is a bug in the lock. It is reported as a violation and not as an error,
 		// because an error would end a whole campaign.
-		p.result = p.Record(0, p.locks, true)
-		p.result.Stuck = err.Error()
-	case err != nil && (ctx.Err() == nil || p.result == nil):
+		o.result = o.Record(0, o.locks, true)
+		o.result.Stuck = err.Error()
+	case err != nil && (ctx.Err() == nil || o.result == nil):
 		// The run failed, or was interrupted before there was anything to check.
 		return nil, err
 	case err != nil:
 		// ctx has ended. Check the part that was run, with a context that is not canceled.
-		p.result.Interrupted = true
-		p.result.TraceHash = 0 // the hash of a part of a run cannot be compared with any other
+		o.result.Interrupted = true
+		o.result.TraceHash = 0 // the hash of a part of a run cannot be compared with any other
 		ctx = context.WithoutCancel(ctx)
 	}
-	r := p.result
+	r := o.result
 	if !rn.LogRequests && scenario.Simulated(s.Backend) {
 		r.Requests = nil // an outline is of no use to a report
 	}
 	check(ctx, featured, r)
-	p.explain(r)
+	o.explain(r)
 	r.Counters.Wall = time.Since(began)
 	return r, nil
 }
 
-// A player directs one random run from start to end, and keeps what the run has shown.
-type player struct {
+// An orchestrator directs one random run from start to end, and keeps what the run has shown.
+type orchestrator struct {
 	generator
 	// sharesServer is set if other runs use the same namespace, so that the locks need unique names.
 	sharesServer bool
@@ -160,26 +160,26 @@ type player struct {
 	// facts are what the simulator or the live world saw beyond the history, such as the store's
 	// writes.
 	facts world.Facts
-	// The field "missed" is set if c0 was not granted the lock for the long hold. The long hold is
-	// the part of the prologue in which c0 keeps the lock for several ttls while c1 waits.
-	missed bool
-	// The field "bypassed" is set if c0 was granted the lock for the long hold without sending
-	// anything through its proxy.
+	// missedLongHold is set if c0 was not granted the lock for the long hold. The long hold is the
+	// part of the prologue in which c0 keeps the lock for several ttls while c1 waits.
+	missedLongHold bool
+	// bypassed is set if c0 was granted the lock for the long hold without sending anything through
+	// its proxy.
 	bypassed bool
 }
 
 // play is the function that the executor calls to direct the run. It plays the prologue, if the
 // scenario has one. It then starts the clients' random turns, injects the faults, waits for the
 // final time without faults to end, and records the result.
-func (p *player) play(d *executor.Driver) error {
-	p.Driver = d
-	s := p.scenario
+func (o *orchestrator) play(d *executor.Driver) error {
+	o.Driver = d
+	s := o.scenario
 	for i := range s.Locks {
 		name := "lock-" + strconv.Itoa(i)
-		if p.sharesServer {
+		if o.sharesServer {
 			name = d.NewLock()
 		}
-		p.locks = append(p.locks, name)
+		o.locks = append(o.locks, name)
 	}
 	started := 0     // the number of clients that the prologue has started
 	delay := d.Now() // how much later than planned the faults are injected
@@ -187,9 +187,9 @@ func (p *player) play(d *executor.Driver) error {
 		if err := warmUp(d); err != nil && d.Err() == nil {
 			return err
 		}
-		holds, bypassed := p.playPrologue()
-		p.missed = !holds
-		p.bypassed = bypassed
+		holds, bypassed := o.playPrologue()
+		o.missedLongHold = !holds
+		o.bypassed = bypassed
 		started = 2
 		// The plan times its faults on the assumption that c0's long hold begins at HoldAt. If the hold
 		// begins later, for example because the clients were slow to start, postpone all faults by as
@@ -198,23 +198,23 @@ func (p *player) play(d *executor.Driver) error {
 		s = s.DelayPrologue(delay)
 	}
 	for client := started; client < s.Clients; client++ {
-		d.Always(client, p.work)
+		d.Always(client, o.work)
 	}
 	healed := d.PlayPlan(delay)
 	// Let the clients go on for the final time without faults. The condition is never true, so
 	// Await acts as a sleep. Unlike a plain sleep, it lasts longer by any time in which the host
 	// stalls.
 	d.Await(healed+d.LivenessPhase()-d.Now(), func() bool { return false })
-	p.result = d.Record(0, p.locks, false)
-	p.facts = d.World().Facts()
-	p.result.Scenario = s
+	o.result = d.Record(0, o.locks, false)
+	o.facts = d.World().Facts()
+	o.result.Scenario = s
 	return nil
 }
 
 // explain adds to the checked result r what the history alone does not show. If r has a violation,
 // that includes the cause and the requests that led to the violation.
-func (p *player) explain(r *executor.Result) {
-	if p.missed && r.Verdict.Verdict == verdict.OK {
+func (o *orchestrator) explain(r *executor.Result) {
+	if o.missedLongHold && r.Verdict.Verdict == verdict.OK {
 		override(r, verdict.Progress, verdict.Unknown,
 			"c0 was not granted the lock before the faults began, so no long hold was tested")
 	}
@@ -225,14 +225,14 @@ func (p *player) explain(r *executor.Result) {
 		group := f.Effect.Info().Group
 		return f.AtRequest() || group == fault.NetworkGroup || group == fault.StoreGroup
 	})
-	if sent := p.facts.BytesSent; p.external && needsProxy && sent != nil {
+	if sent := o.facts.BytesSent; o.external && needsProxy && sent != nil {
 		// There are two signs of a bypass. Either c0 released the lock and acquired it again in the
-		// prologue without using its proxy (p.bypassed), or there were grants although no client ever
+		// prologue without using its proxy (o.bypassed), or there were grants although no client ever
 		// used its proxy.
-		r.Bypassed = r.Coverage.Grants > 0 && (p.bypassed || slices.Max(sent) == 0)
+		r.Bypassed = r.Coverage.Grants > 0 && (o.bypassed || slices.Max(sent) == 0)
 	}
-	r.Cause = cause(r, p.facts.Writes)
-	r.Requests = requestsLeadingTo(r, p.World().Mask)
+	r.Cause = overlapCause(r, o.facts.Writes)
+	r.Requests = requestsLeadingTo(r, o.World().Mask)
 }
 
 // maxLeadingRequests is the greatest number of requests that the result of a random run keeps from

@@ -26,18 +26,17 @@ import (
 
 // maxFixedLease is the longest time that a control run waits for a takeover. A library may ignore
 // the ttl and give all its leases a default length. Such defaults are a minute or less, so this wait
-// outlasts them. Unlike in the glossary, "fixed" in this name means of constant length, whether or
-// not the lease is renewed.
+// outlasts them. In this name, "fixed" means of constant length, whether or not the lease is renewed.
 const maxFixedLease = 70 * time.Second
 
 // CheckSetup returns an error that wraps executor.ErrSetup if the verdict of the run r is caused by
 // the adapter or the settings, and not by the lock. Otherwise it returns nil. If a symptom could
 // come from either the set-up or the lock, CheckSetup makes control runs to find out which. The
-// parameter "backends" must contain the scenario's backend, as for [Run].
+// backends parameter must contain the scenario's backend, as for [Run].
 //
 // A set-up error is reported in place of the verdict, so it could hide a serious bug, such as two
 // concurrent holders. CheckSetup therefore normally returns nil if a safety property is violated. It
-// looks for such violations in the parameter "properties", and reads everything else from r. For a
+// looks for such violations in the properties parameter, and reads everything else from r. For a
 // single run, pass r.Verdict.Properties. If r is one run of a campaign, pass the properties of the
 // whole campaign, because another of its runs may have such a violation.
 func CheckSetup(
@@ -142,7 +141,7 @@ type controlRunner struct {
 }
 
 // fixedLease returns a set-up error if the subject's lease has the same length whatever the ttl.
-// Whether the lease is renewed does not matter here. The parameter "bound" is the longest time that
+// Whether the lease is renewed does not matter here. The bound parameter is the longest time that
 // a takeover may need before the checker considers the lock stuck.
 //
 // fixedLease measures a takeover with the scenario's ttl, and returns nil if it is within that

@@ -36,10 +36,9 @@ type generator struct {
 	external bool
 	// locks are the names of the locks. Methods refer to a lock by its index in this slice.
 	locks []string
-	// The flag "overdue" serves the last step of the prologue, in which c0 releases an ended lease
-	// while another client holds the lock. c0 sets the flag when it is ready to release (see
-	// releaseLate). The next client that is granted lock 0 clears the flag (see worker.use), which
-	// tells c0 to go ahead.
+	// overdue serves the last step of the prologue, in which c0 releases an ended lease while another
+	// client holds the lock. c0 sets the flag when it is ready to release (see releaseLate). The next
+	// client that is granted lock 0 clears the flag (see worker.useLease), which tells c0 to go ahead.
 	overdue atomic.Bool
 }
 
@@ -217,13 +216,13 @@ func (w *worker) turn() {
 		s.Body = func(g *call.Grant) { w.hold(g, i, w.duration("hold", w.workload.HoldMax.D())) }
 		w.do(s)
 	} else if g := w.acquire(i, o); g != nil {
-		w.use(g, i, o)
+		w.useLease(g, i, o)
 	}
 }
 
-// The method "use" is the part of a turn after the grant. It holds lock i, which was granted as g
-// with the options o. It then releases the lease, downgrades it, crashes, or lets the lease expire.
-func (w *worker) use(g *call.Grant, i int, o subject.Options) {
+// useLease is the part of a turn after the grant. It holds lock i, which was granted as g with the
+// options o. It then releases the lease, downgrades it, crashes, or lets the lease expire.
+func (w *worker) useLease(g *call.Grant, i int, o subject.Options) {
 	hold := w.duration("hold", w.workload.HoldMax.D())
 	if w.kind.Behavior == scenario.Lingering && w.coin("linger") {
 		hold += w.workload.HoldMax.D()
@@ -337,7 +336,7 @@ func (w *worker) ended(g *call.Grant) bool {
 		until, bounded := l.ValidUntil()
 		return bounded && w.rt.Now() >= until
 	}
-	// The function "expired" uses the deadline that a program gave in its last response. But a program
+	// expired uses the deadline that a program gave in its last response. But a program
 	// has a clock of its own, and a fault may have stopped that clock since. The program then still
 	// considers the lease valid. So ask it again before treating the lease as expired.
 	if _, remote := l.(subjects.Remote); remote && l.Lost().Err() == nil && expired() {
@@ -424,7 +423,7 @@ func (w *worker) holdAnother(held int) {
 //
 // The crash should be able to fall anywhere between two renewals, because a crash right after a
 // renewal leaves the lock taken for longer than a crash right before one. So the length of the hold
-// is drawn uniformly, and not with the method "duration", which favors short times.
+// is drawn uniformly, and not with the duration method, which favors short times.
 func (w *worker) holdAndCrash(g *call.Grant, i int) {
 	w.hold(g, i, time.Duration(w.client.Choose("die/after", uint64(w.ttl))))
 	switch {
